@@ -30,6 +30,12 @@ const callSchema = z.object({
 
 const operationSchema = z.object({
   does: z.enum(['read', 'write']),
+  step: z
+    .object({ name: z.string(), attempt: z.int(), operation: z.int() })
+    .optional()
+    .describe(
+      'In a transaction: `prepare`, `commit`, `abort`, `apply` or `drop`, with the indexes of its attempt and its operation.',
+    ),
   epoch: z.int().describe('The epoch of the topology.'),
   vnode: z.int(),
   replicas: z.int().describe('N.'),
@@ -51,8 +57,23 @@ const operationSchema = z.object({
   repairs: z.array(z.string()).describe('Stale owners that receive a read repair.'),
 });
 
+const attemptSchema = z.object({
+  attempt: z.int().describe('Counts from 0.'),
+  afterMs: z.number().describe('Since the request arrived. It was waiting before and between its attempts.'),
+  tookMs: z.number(),
+  outcome: z
+    .string()
+    .describe('`committed`, `refused`, `failed`, `blocked`, or `aborted` by a request that it held up.'),
+  blocked: z.array(z.int()).describe('The operations whose keys another request held.'),
+});
+
 export const explanationSchema = z
-  .object({ traceId: z.string(), operations: z.array(operationSchema) })
+  .object({
+    traceId: z.string(),
+    operations: z.array(operationSchema),
+    operationsOmitted: z.int().optional(),
+    attempts: z.array(attemptSchema).optional().describe('The last attempts at a transaction.'),
+  })
   .meta({ id: 'Explanation', description: 'The replica calls behind a response.' });
 
 export type Explanation = z.infer<typeof explanationSchema>;

@@ -39,7 +39,10 @@ export const problemSchema = z
       ),
     etag: z.string().optional().describe('The current ETag, when a precondition failed.'),
     holder: lockHolderSchema.optional().describe('For `lock_held`, unless the lock is changing hands.'),
-    operation: z.int().optional().describe('For a PATCH: the index of the operation that was refused.'),
+    operation: z
+      .int()
+      .optional()
+      .describe('For a PATCH or a transaction: the index of the operation that was refused.'),
     ttlSeconds: z
       .int()
       .optional()

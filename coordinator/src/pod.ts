@@ -47,6 +47,12 @@ import { InFlight } from './core/rpc/in-flight.ts';
 import type { ListResponse, ListRequest } from './core/list/page.ts';
 import type { LockRequest, LockResponse } from './core/locks/contract.ts';
 import type { CoordinatorTimer } from './core/step.ts';
+import type {
+  SnapshotRequest,
+  SnapshotResponse,
+  TransactionRequest,
+  TransactionResponse,
+} from './core/transactions/contract.ts';
 import type { WatchRequest, WatchResponse } from './core/watch/contract.ts';
 import type {
   AdminPort,
@@ -60,6 +66,7 @@ import type {
 import { RequestMetrics } from './telemetry/request-metrics.ts';
 import { withInitialSkipReasons } from './telemetry/skipped-nodes.ts';
 import { RequestTraces } from './telemetry/request-traces.ts';
+import { addAttempts, traceOf } from './telemetry/transaction-spans.ts';
 import { requestTraceBuffer } from './telemetry/request-trace-buffer.ts';
 import type { TraceBuffer, Traceable } from './core/rpc/trace-buffer.ts';
 import { availabilityMetrics } from './service/availability.ts';
@@ -95,7 +102,7 @@ interface PendingRequest {
   readonly traceBuffer: TraceBuffer | undefined;
 }
 
-type KeyResponse = ClientResponse | AtomicResponse | LockResponse;
+type KeyResponse = ClientResponse | AtomicResponse | LockResponse | TransactionResponse | SnapshotResponse;
 
 type OtherResponse = OperatorResponse | ListResponse | WatchResponse;
 
@@ -166,12 +173,21 @@ export class CoordinatorPod implements CoordinatorPort, AdminPort, DiagnosticsPo
       clock: systemClock,
       scheduler: systemScheduler(),
       respond: (id, response) => this.settle(id, response),
-      log: options.log,
+      log: (event) => {
+        this.requestMetrics.transactions.onLog(event);
+        options.log(event);
+      },
       newBoot,
       isFatal: () => false,
       fatal: options.fatal ?? rethrow,
       dropped: (event) => {
-        if (event.kind === 'request' || event.kind === 'atomic' || event.kind === 'lock')
+        if (
+          event.kind === 'request' ||
+          event.kind === 'atomic' ||
+          event.kind === 'lock' ||
+          event.kind === 'transaction' ||
+          event.kind === 'snapshot'
+        )
           this.abort(event.request.id, 'none');
         if (
           event.kind === 'list' ||
@@ -264,6 +280,20 @@ export class CoordinatorPod implements CoordinatorPort, AdminPort, DiagnosticsPo
     };
   }
 
+  transaction(request: Omit<TransactionRequest, 'id'>): Promise<TransactionResponse> {
+    return this.submitSeveral<TransactionResponse>({
+      kind: 'transaction',
+      request: { ...request, id: ++this.lastId },
+    });
+  }
+
+  snapshot(request: Omit<SnapshotRequest, 'id'>): Promise<SnapshotResponse> {
+    return this.submitSeveral<SnapshotResponse>({
+      kind: 'snapshot',
+      request: { ...request, id: ++this.lastId },
+    });
+  }
+
   list(request: Omit<ListRequest, 'id'>): Promise<ListResponse | NoResponse> {
     const id = ++this.lastId;
     return this.submitOther<ListResponse | NoResponse>({
@@ -332,6 +362,33 @@ export class CoordinatorPod implements CoordinatorPort, AdminPort, DiagnosticsPo
   stop(): void {
     this.host.stop();
     this.traces?.discarded();
+  }
+
+  /** The machine admits a request for several keys itself, because it counts as several. */
+  private async submitSeveral<R extends TransactionResponse | SnapshotResponse>(
+    event: Extract<ApiEvent, { readonly kind: 'transaction' | 'snapshot' }>,
+  ): Promise<R> {
+    const { kind, request } = event;
+    const span = this.traces && requestSpan.getStore();
+    const beganMs = performance.now();
+    const fail = (failure: Failure): TransactionResponse | SnapshotResponse => ({
+      kind,
+      result: { kind: 'failed', failure },
+      attempts: [],
+    });
+    const response = await new Promise<TransactionResponse | SnapshotResponse>((resolve) => {
+      const { isTraced, traceBuffer } = this.track(
+        request.id,
+        fail,
+        resolve,
+        request.isExplained === true,
+        false,
+      );
+      Object.assign(request, { isTraced, traceBuffer, trace: span && traceOf(span) });
+      this.deliver(event);
+    });
+    if (span !== undefined) addAttempts(span, response.attempts, beganMs);
+    return response as R;
   }
 
   /** Registers a request for a key. The machine responds to each kind in kind, which makes the cast safe. */
@@ -421,7 +478,8 @@ export class CoordinatorPod implements CoordinatorPort, AdminPort, DiagnosticsPo
     this.pending.delete(id);
     this.traces?.onResponse(id);
     if (pending?.isInternal !== true) this.requestMetrics.recordOutcome(response);
-    if (response.kind === 'lock') {
+    // The steps of a request for several keys end in another order than they begin.
+    if (response.kind === 'lock' || response.kind === 'transaction' || response.kind === 'snapshot') {
       pending?.resolve(response);
       return;
     }

@@ -141,6 +141,14 @@ export class MemoryPort implements CoordinatorPort {
     return page === undefined ? { kind: 'noResponse', why: 'silent' } : { kind: 'usage', ...page };
   }
 
+  transaction(): never {
+    throw new Error('transactions are tested on a cluster');
+  }
+
+  snapshot(): never {
+    throw new Error('snapshots are tested on a cluster');
+  }
+
   lock(): never {
     throw new Error('locks are tested on a cluster');
   }

@@ -1,5 +1,6 @@
 """Fits Schemathesis to the rules that the OpenAPI document can state only in prose, and guards against its own faults."""
 
+import base64
 import os
 import re
 import threading
@@ -50,8 +51,13 @@ def keep_invalid(case):
     for name in ("Circlet-Idempotency-TTL", "Circlet-Retry", "Circlet-TTL", "Idempotency-Key", "If-None-Match"):
         if str((case.headers or {}).get(name)).strip().lower() in OTHER_SPELLINGS:
             case.headers[name] = "not valid"
-    operations = case.body.get("operations") if isinstance(case.body, dict) else None
+    keep_null_lists_invalid(case.body)
+
+
+def keep_null_lists_invalid(body):
+    operations = body.get("operations") if isinstance(body, dict) else None
     for operation in operations if isinstance(operations, list) else []:
+        keep_null_lists_invalid(operation)
         for name in ("path", "values"):
             if isinstance(operation, dict) and operation.get(name, []) is None:
                 operation[name] = "invalid"
@@ -117,6 +123,39 @@ def make_valid(case):
         case.body["reconcile"] = "lww"
     if case.path.startswith("/v1/atomic/") and case.method == "PATCH":
         make_operations_valid(case.body["operations"])
+    if case.path == "/v1/snapshot":
+        make_names_valid(case.body["keys"])
+    if case.path == "/v1/transaction":
+        make_names_valid(case.body["operations"])
+        for operation in case.body["operations"]:
+            make_step_valid(operation)
+
+
+def make_names_valid(items):
+    """Names are limited in bytes, have no NUL, are no dot segments, and differ from each other."""
+    for index, item in enumerate(items):
+        for name in ("bucket", "key"):
+            item[name] = f"{index}-" + item[name].replace("\0", "").encode(errors="ignore").decode()[:30]
+
+
+def make_step_valid(operation):
+    conditions = sorted(name for name in operation if name.startswith("if"))
+    for name in conditions[1:]:
+        del operation[name]
+    for name in operation.keys() & {"ifRevision", "ifLockToken"}:
+        operation[name] = operation[name][:19]
+    if operation["op"] == "check" and not conditions:
+        operation["ifNoneMatch"] = "*"
+    if operation["op"] == "patch":
+        make_operations_valid(operation["operations"])
+    if operation["op"] == "put":
+        text = operation.pop("valueBase64", "")
+        if "value" not in operation:
+            operation["valueBase64"] = base64.b64encode(text.encode(errors="ignore")).decode()
+        # Both must be valid as headers.
+        for name, valid in (("contentType", "text/plain"), ("meta", {"name": "text"})):
+            if operation.get(name):
+                operation[name] = valid
 
 
 def make_operations_valid(operations):

@@ -14,6 +14,8 @@ const KIND_OF: Readonly<Record<string, Kind>> = {
   touch: 'writes',
   atomic_touch: 'writes',
   lock: 'writes',
+  transaction: 'writes',
+  snapshot: 'reads',
   batch: 'bulk',
   list: 'bulk',
   atomic_list: 'bulk',

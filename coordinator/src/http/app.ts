@@ -43,6 +43,8 @@ import type { CoordinatorPort, DiagnosticsPort } from '../service/port.ts';
 import { ProblemReporter } from './problem-reporter.ts';
 import { uncachedReply } from './reply.ts';
 import { OBJECTS_PREFIX, type RouteId, ROUTES } from './routes.ts';
+import { TransactionService } from '../service/transactions/service.ts';
+import { TransactionHandler } from './transactions/transactions.ts';
 import { BlockedStreams } from './watch/blocked-streams.ts';
 import { ChangeEvents } from './watch/change-events.ts';
 import { OpenWatches } from './watch/open-watches.ts';
@@ -210,6 +212,11 @@ function handlersOf(
     atomicKeySpace(atomicService),
     withWait(waits, ATOMIC_PREFIX, (request) => atomic.get(request)),
   );
+  const transactions = new TransactionHandler({
+    service: new TransactionService({ ...requestOptions, atomic: atomicService }),
+    buckets,
+    limits,
+  });
   const changes = new ChangeEvents({ service, atomicService, buckets });
   const blocked = new BlockedStreams(limits, () => watches.isClosing);
   const streams = new StreamHandler({ watches, changes, metrics, reporter, blocked });
@@ -231,6 +238,8 @@ function handlersOf(
     patchAtomic: (request) => atomic.patch(request),
     deleteAtomic: (request) => atomic.delete(request),
     touchAtomic: (request) => atomic.touch(request),
+    transaction: (request) => transactions.commit(request),
+    snapshot: (request) => transactions.snapshot(request),
     getLockHolder: withWait(waits, LOCKS_PREFIX, (request) => getHolder(atomicService, request)),
     acquireLock: (request) => locks.acquire(request),
     renewLock: (request) => locks.renew(request),
@@ -288,6 +297,8 @@ const OPERATIONS: Partial<Record<RouteId, OperationName>> = {
   deleteAtomic: 'atomic_delete',
   touchAtomic: 'atomic_touch',
   listAtomicKeys: 'atomic_list',
+  transaction: 'transaction',
+  snapshot: 'snapshot',
   getLockHolder: 'atomic_get',
   acquireLock: 'lock',
   renewLock: 'lock',
@@ -304,7 +315,7 @@ function metricsObserver(
     nowMs: monotonicMs,
     failed: ({ id, path }, failure, traceId) => {
       // The other routes are those that the console and `circlet status` poll.
-      if (id === 'batch' || path.includes('{bucket}')) failures.record(failure, traceId);
+      if (id in OPERATIONS || path.includes('{bucket}')) failures.record(failure, traceId);
     },
     served: (route, status, ms) => {
       const operation = OPERATIONS[route as RouteId];

@@ -62,7 +62,7 @@ export class AuditLog {
     const audited = operations.filter(
       ({ op = 'get', problem }) =>
         op === 'delete' ||
-        (this.auditsWrites && op !== 'get') ||
+        (this.auditsWrites && op !== 'get' && op !== 'check') ||
         (problem !== undefined && isRefusal(problem)),
     );
     const groups = Map.groupBy(
@@ -71,9 +71,16 @@ export class AuditLog {
     );
     for (const { 0: first, length } of groups.values()) {
       if (first === undefined) continue;
-      const { bucket, problem } = first;
+      // The operations of a transaction fail together.
+      const { op, bucket, problem = served.problem } = first;
       if (problem !== undefined && isRefusal(problem)) this.refused(served, bucket, problem, length);
-      else this.written(served, first, problem === undefined ? 204 : statusOf(problem), length);
+      else
+        this.written(
+          served,
+          { op, bucket, problem },
+          problem === undefined ? 204 : statusOf(problem),
+          length,
+        );
     }
   }
 

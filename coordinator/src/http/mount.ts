@@ -79,7 +79,9 @@ const ATOMIC_LISTING: AnyRoute | undefined = ROUTES.find(({ id }) => id === 'lis
 
 /** What applications request. An operator who looks at the status is no sign that they are served. */
 const DATA_ROUTES = new Set<AnyRoute>(
-  ROUTES.filter(({ path }) => /^\/v1\/(?:kv|atomic|touch|batch|locks|watch)\b/.test(path)),
+  ROUTES.filter(({ path }) =>
+    /^\/v1\/(?:kv|atomic|touch|batch|transaction|snapshot|locks|watch)\b/.test(path),
+  ),
 );
 
 /** Returns the route that logs and metrics name. A listing shares the pattern of a get, which matches first. */
@@ -160,8 +162,9 @@ export function mount<Id extends string>({
       if (!hasMadeRoom || request.method !== 'GET') break;
     }
     request.release();
-    // Only a GET can be rejected after its handler has run, because it changed nothing.
-    if (request.method === 'GET' && 'body' in result && unsent.isOverBudget(result, outgoing))
+    // Only a read can be rejected after its handler has run, because it changed nothing.
+    const isRead = request.method === 'GET' || route?.id === 'snapshot';
+    if (isRead && 'body' in result && unsent.isOverBudget(result, outgoing))
       result = { problem: NO_ROOM_FOR_RESPONSE, headers: {} };
     if ('problem' in result && route?.isPreview !== true)
       result = {

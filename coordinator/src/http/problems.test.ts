@@ -23,7 +23,8 @@ describe('the outcome of a failed request', () => {
         (route) => route.method !== 'HEAD' && !('isOpen' in route),
       )) {
         const { outcome } = await problemOfResponse(await app.request(pathOf(path), { method }));
-        expect(outcome, `${method} ${path}`).toBe(method === 'GET' ? undefined : 'none');
+        const isRead = method === 'GET' || path === '/v1/snapshot';
+        expect(outcome, `${method} ${path}`).toBe(isRead ? undefined : 'none');
       }
     },
   );

@@ -4,7 +4,7 @@ import type { IncomingMessage, ServerResponse } from '../node/builtins.ts';
 import type { BodyOptions, BodyReader } from './parse/request-body.ts';
 import type { Problem } from '../service/problems.ts';
 
-/** An operation of a batch, and how it ended. A malformed one has no `op` or `bucket`. */
+/** An operation of a batch or transaction, and how it ended. A malformed one has no `op` or `bucket`. */
 export interface ServedOperation {
   readonly op: string | undefined;
   readonly bucket: string | undefined;
@@ -26,7 +26,7 @@ export class HttpRequest {
   caller: string | undefined = ANONYMOUS.name;
   /** For the audit log: the validated change to the cluster or to a bucket's properties. */
   change: object | undefined;
-  /** Set once a batch has run. */
+  /** Set once a batch has run, or a transaction or snapshot has been parsed. */
   operations: readonly ServedOperation[] | undefined;
   /** The response is a listing that may lack keys. */
   isIncomplete = false;

@@ -20,6 +20,8 @@ export const ROUTES = [
   { id: 'patchAtomic', method: 'PATCH', path: '/v1/atomic/{bucket}/{key}' },
   { id: 'deleteAtomic', method: 'DELETE', path: '/v1/atomic/{bucket}/{key}' },
   { id: 'touchAtomic', method: 'POST', path: '/v1/touch/atomic/{bucket}/{key}' },
+  { id: 'transaction', method: 'POST', path: '/v1/transaction' },
+  { id: 'snapshot', method: 'POST', path: '/v1/snapshot', isPreview: true },
   { id: 'getLockHolder', method: 'GET', path: '/v1/locks/{bucket}/{key}' },
   { id: 'acquireLock', method: 'POST', path: '/v1/locks/{bucket}/{key}' },
   { id: 'renewLock', method: 'PUT', path: '/v1/locks/{bucket}/{key}' },

@@ -12,8 +12,9 @@ export interface Served {
   readonly problem: Problem | undefined;
 }
 
-/** Returns the bucket in the path, if the route has one and the name is valid. */
-export function bucketNamedBy({ request: { path }, route }: Served): string | undefined {
+/** Returns the bucket in the path, if the route has one and the name is valid, or that at which a transaction failed. */
+export function bucketNamedBy({ request: { path, operations }, route, problem }: Served): string | undefined {
+  if (operations !== undefined) return operations[problem?.operation ?? -1]?.bucket;
   const start = route?.path.indexOf('{bucket}') ?? -1;
   if (route === undefined || start < 0) return undefined;
   const end = route.path.endsWith('{key}') ? path.indexOf('/', start) : path.length;

@@ -123,7 +123,7 @@ export class AtomicService {
   async write(head: AtomicWriteHead, change: AtomicChange): Promise<AtomicWriteResult> {
     const atMs = this.nowMs;
     if (atMs === undefined) return this.withoutClock('write');
-    const action = actionOf(head, change);
+    const action = actionOf(head.condition, identityOf(head, change), change);
     const { result, reports } = await this.submit(head, action, atMs);
     if (result.kind === 'written')
       return { kind: 'written', written: result, expiry: expiryAt(result.expiresAtMs, atMs) };
@@ -167,10 +167,12 @@ export class AtomicService {
 
 const GET: AtomicAction = { kind: 'get' };
 
-function actionOf(head: AtomicWriteHead, change: AtomicChange): AtomicAction {
-  const { condition } = head;
+export function actionOf(
+  condition: AtomicCondition | undefined,
+  identity: RequestIdentity | undefined,
+  change: AtomicChange,
+): AtomicAction {
   const { kind, content, keepsTtl, valueBytesMax } = change;
-  const identity = identityOf(head, change);
   const seconds = change.ttlSeconds ?? change.defaultTtlSeconds;
   const ttlSeconds = seconds === 0 ? undefined : seconds;
   // Only a TTL that the client has named goes to a value without an expiry. The bucket's is for new keys.
@@ -202,20 +204,27 @@ function actionOf(head: AtomicWriteHead, change: AtomicChange): AtomicAction {
  */
 function identityOf(
   { principal, key, condition, idempotency, isRetry, retryForMs }: AtomicWriteHead,
-  { kind, content, ttlSeconds, keepsTtl }: AtomicChange,
+  change: AtomicChange,
 ): RequestIdentity | undefined {
   if (idempotency === undefined) return undefined;
   const { sequence } = idempotency;
-  const etags = condition?.kind === 'matches' ? condition.etags : [];
-  const expected = condition?.kind === 'revision' ? condition.revision : etags.join(',');
-  const ttl = `${keepsTtl ? 'keep' : ''}${ttlSeconds ?? ''}`;
   return {
-    writer: digest8(principal, key, sequence === undefined ? kind : '', idempotency.key),
+    writer: digest8(principal, key, sequence === undefined ? change.kind : '', idempotency.key),
     sequence,
-    fingerprint: digest8(content, `${kind} ${ttl} ${condition?.kind ?? ''} ${expected}`),
+    fingerprint: fingerprintOf(condition, change),
     isRetry,
     retryForMs,
   };
+}
+
+export function fingerprintOf(
+  condition: AtomicCondition | undefined,
+  { kind, content, ttlSeconds, keepsTtl }: AtomicChange,
+): string {
+  const etags = condition?.kind === 'matches' ? condition.etags : [];
+  const expected = condition?.kind === 'revision' ? condition.revision : etags.join(',');
+  const ttl = `${keepsTtl ? 'keep' : ''}${ttlSeconds ?? ''}`;
+  return digest8(content, `${kind} ${ttl} ${condition?.kind ?? ''} ${expected}`);
 }
 
 function partOf({ body, etag, revision, writtenAtMs, expiresAtMs }: AtomicValue, atMs: number): AtomicPart {

@@ -25,6 +25,12 @@ import type { ClientResponse } from '../core/responses.ts';
 import type { Offset } from '../core/cluster/clock-offset.ts';
 import type { ListResponse, ListRequest } from '../core/list/page.ts';
 import type { LockRequest, LockResponse } from '../core/locks/contract.ts';
+import type {
+  SnapshotRequest,
+  SnapshotResponse,
+  TransactionRequest,
+  TransactionResponse,
+} from '../core/transactions/contract.ts';
 import type { WatchBatch, WatchRequest } from '../core/watch/contract.ts';
 
 /**
@@ -39,6 +45,9 @@ export interface CoordinatorPort {
   atomic(request: Omit<AtomicRequest, 'id'>): Promise<AtomicResponse>;
   /** Acquires, renews or releases a lock. */
   lock(request: Omit<LockRequest, 'id'>): LockCall;
+  /** Like `atomic`, for several keys. */
+  transaction(request: Omit<TransactionRequest, 'id'>): Promise<TransactionResponse>;
+  snapshot(request: Omit<SnapshotRequest, 'id'>): Promise<SnapshotResponse>;
   /** Lists keys in byte order. Always resolves. */
   list(request: Omit<ListRequest, 'id'>): Promise<ListResponse | NoResponse>;
   /** Fetches a page of one node's counts by bucket. Always resolves. */

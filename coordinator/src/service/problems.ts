@@ -22,7 +22,7 @@ export interface Problem {
   readonly etag?: string;
   /** For a lock that is held. */
   readonly holder?: HolderView;
-  /** For a patch: the index of the operation that was refused. */
+  /** For a patch or a transaction: the index of the operation that was refused. */
   readonly operation?: number;
   /** For a counter that would leave its range: when it expires. */
   readonly ttlSeconds?: number;
@@ -167,11 +167,15 @@ function describeFailure(failure: Failure): Problem {
     case 'overloaded': {
       // A 4xx guarantees that nothing was written, so a write that may have happened gets a 503.
       const status = failure.outcome === 'unknown' ? 503 : 429;
-      const detail = `The cluster is overloaded; wait for the time in Retry-After. ${adviceFor(failure.outcome)}`;
+      const cause = failure.isContended
+        ? 'Transactions held the key until the timeout'
+        : 'The cluster is overloaded';
+      const detail = `${cause}; wait for the time in Retry-After. ${adviceFor(failure.outcome)}`;
       return {
         code: 'overloaded',
         status,
         detail,
+        ...(failure.isContended && { reason: 'contended' }),
         ...outcomeField(failure.outcome),
         retryAfterMs: failure.retryAfterMs,
       };

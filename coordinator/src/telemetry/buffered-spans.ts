@@ -4,7 +4,14 @@ import { SpanKind } from '@opentelemetry/api';
 import type { OperationRecord } from '../core/rpc/trace-buffer.ts';
 import { TRACED_LATE_MS } from '../core/rpc/operations.ts';
 import type { OperationReport } from '../core/rpc/report.ts';
-import { callAttributes, callName, markUnanswered, quorumAttributes, settle } from './operation-spans.ts';
+import {
+  callAttributes,
+  callName,
+  markUnanswered,
+  operationName,
+  quorumAttributes,
+  settle,
+} from './operation-spans.ts';
 
 /** A batch of 1,000 writes would otherwise fill half of the exporter's queue. */
 export const TRACE_SPANS_MAX = 1_000;
@@ -65,7 +72,7 @@ export class BufferedSpans {
   ): void {
     // The report is from the time of the response, when a node that was called may have become one to skip.
     const attributes = report === undefined ? {} : quorumAttributes(report, calls);
-    const span = begin(does, SpanKind.INTERNAL, parent, attributes, beganMs);
+    const span = begin(report ? operationName(report) : does, SpanKind.INTERNAL, parent, attributes, beganMs);
     if (settled !== undefined) settle(span, settled.result, settled.atMs);
     const attempts = new Map<string, number>();
     for (const call of calls.slice(Math.max(0, calls.length - callsMax))) {

@@ -22,8 +22,12 @@ const UNMET = new Set<ResultCode>([
   'internal',
 ]);
 
+export function operationName({ does, step }: OperationReport): string {
+  return step === undefined ? does : nameOf('transaction', step.name);
+}
+
 export function quorumAttributes(
-  { does, epoch, vnode, replicas, quorum, nodes }: OperationReport,
+  { does, epoch, vnode, replicas, quorum, nodes, step }: OperationReport,
   calls: readonly CallRecord[] = [],
 ): Attributes {
   const isRead = does === 'read';
@@ -31,6 +35,8 @@ export function quorumAttributes(
     .filter((node) => node.skipped !== undefined && !calls.some((call) => call.node === node.node))
     .map(({ node, skipped: why }) => `${node} ${why}`);
   return {
+    'circlet.transaction.attempt': step?.attempt,
+    'circlet.transaction.operation': step?.operation,
     'circlet.epoch': epoch,
     'circlet.vnode': vnode,
     'circlet.quorum.n': replicas,

@@ -1,14 +1,23 @@
 import type { Traffic } from '@circlet/api/traffic.ts';
 import type { MetricSample } from '@circlet/otel/metrics/instruments.ts';
 import { AMOUNTS, DURATIONS, Histogram } from '@circlet/shared/histogram.ts';
-import type { AtomicFailure, AtomicResponse } from '../core/atomic/contract.ts';
+import type { AtomicResponse } from '../core/atomic/contract.ts';
 import type { LockResponse } from '../core/locks/contract.ts';
 import type { ClientResponse } from '../core/responses.ts';
+import type {
+  SnapshotResponse,
+  TransactionFailure,
+  TransactionResponse,
+} from '../core/transactions/contract.ts';
+import { TransactionMetrics } from './transaction-metrics.ts';
 import { WatchMetrics } from './watch-metrics.ts';
+
+type KeyResponse = ClientResponse | AtomicResponse | LockResponse | TransactionResponse | SnapshotResponse;
 
 /** The coordinator's metrics of client requests. They are plain counters, read on each scrape. */
 export class RequestMetrics {
   readonly watches = new WatchMetrics();
+  readonly transactions = new TransactionMetrics();
   /**
    * Every series exists from the start, because `rate()` misses the value with which a series first appears.
    */
@@ -25,6 +34,8 @@ export class RequestMetrics {
     atomic_delete: byOutcome(),
     atomic_touch: byOutcome(),
     atomic_list: byOutcome(),
+    transaction: byOutcome(),
+    snapshot: byOutcome(),
     lock: byOutcome(),
     other: byOutcome(),
   };
@@ -45,8 +56,10 @@ export class RequestMetrics {
     this.durations[operation][outcomeOfStatus(status)].add(seconds);
   }
 
-  recordOutcome(response: ClientResponse | AtomicResponse | LockResponse): void {
-    this.outcomes[outcomeOf(response)]++;
+  recordOutcome(response: KeyResponse): void {
+    const outcome = outcomeOf(response);
+    this.outcomes[outcome]++;
+    if (response.kind === 'transaction') this.transactions.record(response.result, outcome === 'refused');
     if (response.kind === 'read') this.siblings.add(response.read.state.siblings.length);
   }
 
@@ -75,6 +88,7 @@ export class RequestMetrics {
       })),
       { name: 'circlet.sibling.count', value: this.siblings },
       ...this.watches.samples(),
+      ...this.transactions.samples(),
     ];
   }
 }
@@ -87,6 +101,8 @@ export type OperationName =
   | 'list'
   | 'batch'
   | `atomic_${'get' | 'put' | 'patch' | 'delete' | 'touch' | 'list'}`
+  | 'transaction'
+  | 'snapshot'
   | 'lock'
   | 'other';
 
@@ -112,15 +128,15 @@ type QuorumOutcome =
   | 'refused'
   | 'internal';
 
-function outcomeOf(response: ClientResponse | AtomicResponse | LockResponse): QuorumOutcome {
-  if (response.kind === 'atomic' || response.kind === 'lock')
+function outcomeOf(response: KeyResponse): QuorumOutcome {
+  if ('result' in response)
     return response.result.kind === 'failed' ? OUTCOMES[response.result.failure.code] : 'met';
   if (response.kind === 'failed') return OUTCOMES[response.failure.code];
   return response.isDegraded === true ? 'gave_way' : 'met';
 }
 
 /** `refused`: enough replicas replied, and the request was rejected because of what they hold. */
-const OUTCOMES: Readonly<Record<AtomicFailure['code'], QuorumOutcome>> = {
+const OUTCOMES: Readonly<Record<TransactionFailure['code'], QuorumOutcome>> = {
   quorum_unavailable: 'quorum_unavailable',
   timeout: 'timeout',
   stale_replicas: 'stale_replicas',
@@ -134,4 +150,5 @@ const OUTCOMES: Readonly<Record<AtomicFailure['code'], QuorumOutcome>> = {
   wrong_type: 'refused',
   out_of_range: 'refused',
   value_too_large: 'refused',
+  upgrade_incomplete: 'refused',
 };

@@ -15,7 +15,14 @@ import { outcomeName } from '../core/rpc/build-report.ts';
 import { InFlight } from '../core/rpc/in-flight.ts';
 import { TRACED_LATE_MS } from '../core/rpc/operations.ts';
 import { callRecord } from '../core/rpc/trace-buffer.ts';
-import { callAttributes, callName, markUnanswered, quorumAttributes, settle } from './operation-spans.ts';
+import {
+  callAttributes,
+  callName,
+  markUnanswered,
+  operationName,
+  quorumAttributes,
+  settle,
+} from './operation-spans.ts';
 
 /**
  * Turns the machine's operation events into spans:
@@ -127,7 +134,7 @@ export class RequestTraces implements HostObserver<unknown, unknown> {
 
   private startOperation(parent: Span, report: OperationReport): TracedOperation {
     return {
-      span: begin(report.does, SpanKind.INTERNAL, parent, quorumAttributes(report)),
+      span: begin(operationName(report), SpanKind.INTERNAL, parent, quorumAttributes(report)),
       report,
       isReportCurrent: true,
       calls: new Map(),

@@ -37,6 +37,8 @@ export const INSTRUMENTS = {
         'atomic_delete',
         'atomic_touch',
         'atomic_list',
+        'transaction',
+        'snapshot',
         'lock',
         'other',
       ],
@@ -98,6 +100,31 @@ export const INSTRUMENTS = {
     description: 'Times that a stream began to send all of its keys, by reason.',
     attributes: { 'circlet.reset.reason': ['start', 'cursor', 'topology', 'disk', 'reaped'] },
     worry: 'It keeps growing outside a move. For `start`, clients are reconnecting without their cursor.',
+    of: 'coordinators',
+  },
+  'circlet.transaction.count': {
+    kind: 'counter',
+    unit: '{request}',
+    description:
+      'Valid requests for a transaction, by outcome. A condition that does not hold counts as `refused`.',
+    attributes: { 'circlet.outcome': ['committed', 'refused', 'contended', 'failed'] },
+    worry: '`contended` grows: too many transactions share a key, and get 429 at their timeout.',
+    of: 'coordinators',
+  },
+  'circlet.transaction.conflicts': {
+    kind: 'counter',
+    unit: '{conflict}',
+    description: 'Times that a request found its key held by a transaction, and had to try again.',
+    attributes: { 'circlet.blocked': ['transaction', 'single_key'] },
+    worry: 'There are several for each commit. Take the busiest key out of the transactions.',
+    of: 'coordinators',
+  },
+  'circlet.intent.settled': {
+    kind: 'counter',
+    unit: '{intent}',
+    description:
+      'Intents that this coordinator applied or dropped for a transaction that had not finished in time.',
+    worry: 'It grows although no process has failed: disks or coordinators stall.',
     of: 'coordinators',
   },
   'circlet.quorum.count': {

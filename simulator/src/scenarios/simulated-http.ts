@@ -62,6 +62,8 @@ function portOf(world: World, coordinator: string): CoordinatorPort {
     atomic: async (request) =>
       await new Promise((resolve) => world.submitAtomic(coordinator, request, resolve)),
     list: async (request) => await new Promise((resolve) => world.list(coordinator, request, resolve)),
+    transaction: () => Promise.reject(new Error('simulated transactions go straight to the core')),
+    snapshot: () => Promise.reject(new Error('simulated transactions go straight to the core')),
     lock: (request) => {
       const { promise, resolve } = Promise.withResolvers<LockResponse>();
       return { response: promise, cancel: world.submitLock(coordinator, request, resolve) };

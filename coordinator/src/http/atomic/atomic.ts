@@ -212,13 +212,16 @@ function parseWriteHead(request: HttpRequest, name: FullKey): WithReturnValue<At
 }
 
 /** Takes the wait for the rules from the timeout. The receipt lasts as long as it would have. */
-function afterWait(head: AtomicWriteHead, rules: BucketRules): AtomicWriteHead {
+export function afterWait<Head extends Pick<AtomicWriteHead, 'timeoutMs' | 'retryForMs'>>(
+  head: Head,
+  rules: BucketRules,
+): Head {
   if (rules.waitedMs === 0) return head;
   const timeoutMs = timeLeftAfter(rules, head.timeoutMs);
   return { ...head, timeoutMs, retryForMs: head.retryForMs && head.retryForMs + head.timeoutMs - timeoutMs };
 }
 
-function isRetryOf(request: HttpRequest, hasIdempotencyKey: boolean): boolean {
+export function isRetryOf(request: HttpRequest, hasIdempotencyKey: boolean): boolean {
   const isRetry = booleanOf(request.header('circlet-retry') ?? 'false');
   if (isRetry === false) return false;
   if (isRetry === true && hasIdempotencyKey) return true;
@@ -228,7 +231,7 @@ function isRetryOf(request: HttpRequest, hasIdempotencyKey: boolean): boolean {
   );
 }
 
-function retryForMsOf(request: HttpRequest, hasIdempotencyKey: boolean): number | undefined {
+export function retryForMsOf(request: HttpRequest, hasIdempotencyKey: boolean): number | undefined {
   const text = request.header('circlet-idempotency-ttl');
   if (text === undefined || text === '') return undefined;
   const ms = /^\d{1,3}$/.test(text) ? 1000 * Number(text) : 0;

@@ -14,7 +14,10 @@ import type { HttpRequest } from '../request.ts';
 
 /** Reads and validates the body of a PATCH, and returns it encoded for the lead. Throws Refused. */
 export async function patchOf(request: HttpRequest): Promise<Uint8Array> {
-  const text = await jsonText(request, PATCH_BYTES_MAX);
+  return patchOfText(await jsonText(request, PATCH_BYTES_MAX));
+}
+
+export function patchOfText(text: string): Uint8Array {
   if (isDeeperThan(text, ENVELOPE_DEPTH + PATCH_DEPTH_MAX)) throw invalidParameter('depth', TOO_DEEP);
   const parsed = patchSchema.safeParse(prepared(parseJson(text)));
   if (!parsed.success) throw refusalOf(parsed.error.issues[0]);
@@ -30,7 +33,7 @@ export async function patchOf(request: HttpRequest): Promise<Uint8Array> {
  *
  * Reads `null`, which is Go's nil slice, as an empty list, except where a `set` would then replace the whole value.
  */
-function prepared(body: unknown): unknown {
+export function prepared(body: unknown): unknown {
   if (!isJsonObject(body) || !Array.isArray(body['operations'])) return body;
   const operations = body['operations'].slice(0, PATCH_OPERATIONS_MAX + 1);
   for (const operation of operations.filter(isJsonObject)) {

@@ -456,15 +456,15 @@ function parseTask(index: number, input: unknown): Task {
  * Returns the operation with only the first invalid member of its metadata, if there is one. The schema would
  * build a costly issue for each, and its copy would drop the name `__proto__`, which is valid.
  */
-function withShortMeta(input: unknown): unknown {
+export function withShortMeta(input: unknown): unknown {
   if (!isJsonObject(input) || !isJsonObject(input['meta'])) return input;
   const invalid = Object.values(input['meta']).find((value) => typeof value !== 'string');
   return { ...input, meta: invalid === undefined ? {} : { invalid } };
 }
 
 /** Returns the stored form of a put's value, which is decoded directly behind its head. */
-function bodyOf(
-  { contentType, meta, valueBase64 }: Extract<BatchOperation, { op: 'put' }>,
+export function bodyOf(
+  { contentType, meta, valueBase64 }: Omit<Extract<BatchOperation, { op: 'put' }>, 'op' | 'bucket' | 'key'>,
   bytesMax: number,
 ): Uint8Array {
   const head = encodeBodyHead(checkedContentType(contentType), metaOfFields(meta));

@@ -6,7 +6,7 @@ import type { HandlerResult } from '../problem-response.ts';
 import type { HttpRequest } from '../request.ts';
 import { explanationOf } from './explanation.ts';
 
-const EXPLAIN_HEADER = 'Circlet-Explain';
+export const EXPLAIN_HEADER = 'Circlet-Explain';
 
 /** Adds the explanation that `explain=1` asks for. `reports` is undefined without it. */
 export function withExplanation(

@@ -24,6 +24,7 @@ function operationOf(report: OperationReport, callsMax: number): ExplainedOperat
   const omitted = calls.length - callsMax;
   return {
     does,
+    ...(report.step && { step: report.step }),
     epoch,
     vnode,
     replicas,

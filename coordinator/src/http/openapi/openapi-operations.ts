@@ -33,6 +33,14 @@ import { problemSchema } from '@circlet/api/problems.ts';
 import { eventsSchema, processesSchema } from '@circlet/api/diagnostics.ts';
 import { trafficSchema } from '@circlet/api/traffic.ts';
 import {
+  transactionOperationSchema,
+  transactionSchema,
+  transactionResultSchema,
+  snapshotKeySchema,
+  snapshotSchema,
+  snapshotResultSchema,
+} from '@circlet/api/transactions.ts';
+import {
   watchChangeSchema,
   watchCursorSchema,
   watchResetSchema,
@@ -152,6 +160,12 @@ export const NAMED_SCHEMAS = [
   operationSchema,
   batchSchema,
   resultSchema,
+  transactionOperationSchema,
+  transactionSchema,
+  transactionResultSchema,
+  snapshotKeySchema,
+  snapshotSchema,
+  snapshotResultSchema,
   batchAnswerSchema,
   keysSchema,
   patchOperationSchema,
@@ -546,6 +560,40 @@ export const OPERATION_DOCS: Record<RouteId, OperationDoc> = {
       200: { description: 'A page of keys, which is empty for an unused bucket.', content: atomicKeysSchema },
     },
     problems: ['invalid_key', 'invalid_parameter', 'not_ready', 'overloaded', 'timeout', 'internal'],
+  },
+  transaction: {
+    tag: 'atomic',
+    summary: 'Check and change several atomic keys together',
+    description:
+      'All operations take effect at one moment, or none does. A problem names one that failed in `operation`. The first key that is written remembers the `Idempotency-Key`, so a retry must keep the order.',
+    query: 'atomic',
+    requestHeaders: ATOMIC_WRITE_HEADERS.filter((name) => !name.startsWith('If-')),
+    requestBody: transactionSchema,
+    responses: {
+      200: { description: 'Committed.', headers: ['Circlet-Replayed'], content: transactionResultSchema },
+    },
+    problems: [
+      ...ATOMIC_WRITE_PROBLEMS,
+      ...BODY_PROBLEMS,
+      'wrong_type',
+      'out_of_range',
+      'lock_lost',
+      'upgrade_required',
+    ],
+  },
+  snapshot: {
+    tag: 'atomic',
+    summary: 'Read several atomic keys at one moment',
+    description: 'It changes no value, and is safe to repeat.',
+    query: 'atomic',
+    requestHeaders: ['traceparent'],
+    requestBody: snapshotSchema,
+    responses: { 200: { description: 'The values.', content: snapshotResultSchema } },
+    problems: [
+      ...ATOMIC_PROBLEMS.filter((code) => code !== 'precondition_failed'),
+      ...BODY_PROBLEMS,
+      'upgrade_required',
+    ],
   },
   getLockHolder: {
     tag: 'atomic',

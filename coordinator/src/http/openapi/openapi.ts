@@ -293,7 +293,7 @@ function variantsOf(union: unknown): readonly Variant[] {
   if (!(union instanceof z.ZodDiscriminatedUnion) || union.def.discriminator !== 'op') return [];
   return (union.options as readonly Variant['type'][]).map((type) => {
     const op = type.shape.op.value;
-    return { type, op, id: `${op.charAt(0).toUpperCase()}${op.slice(1)}Operation` };
+    return { type, op, id: type.meta()?.id ?? `${op.charAt(0).toUpperCase()}${op.slice(1)}Operation` };
   });
 }
 

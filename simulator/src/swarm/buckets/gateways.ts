@@ -117,6 +117,8 @@ export class Gateways {
         cluster: clusterView('simulated', '0', () => membership),
         submit: (request) => this.submit(via, gateway, request),
         atomic: () => Promise.reject(new Error('this workload has no atomic keys')),
+        transaction: () => Promise.reject(new Error('this workload has no atomic keys')),
+        snapshot: () => Promise.reject(new Error('this workload has no atomic keys')),
         list: (request) => this.list(via, gateway, request),
         lock: () => {
           throw new Error('the workload of locks goes straight to the core');

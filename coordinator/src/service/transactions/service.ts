@@ -1,0 +1,154 @@
+import { latin1 } from '@circlet/shared/codec/bytes.ts';
+import type { FullKey } from '@circlet/shared/ring/key.ts';
+import { majorityOf } from '@circlet/shared/ring/too-few-members.ts';
+import { SNAPSHOT_BYTES_MAX } from '@circlet/shared/transaction/limits.ts';
+import type { AtomicCondition, RequestIdentity } from '../../core/atomic/contract.ts';
+import type {
+  Check,
+  TransactionCommitted,
+  TransactionOperation,
+  TransactionResponse,
+} from '../../core/transactions/contract.ts';
+import {
+  actionOf,
+  type AtomicChange,
+  type AtomicPart,
+  type AtomicService,
+  type AtomicWriteHead,
+  DELETION,
+  fingerprintOf,
+} from '../atomic-service.ts';
+import { problemWithoutClock } from '../clock-unknown.ts';
+import type { CoordinatorPort } from '../port.ts';
+import { type Problem, Refused } from '../problems.ts';
+import { digest8 } from '../write-id.ts';
+import { SNAPSHOT_TOO_LARGE, snapshotProblemOf, transactionProblemOf } from './problems.ts';
+
+export interface Operation {
+  /** In its stored form. */
+  readonly key: FullKey;
+  readonly condition: AtomicCondition | undefined;
+  /** Undefined for a check. */
+  readonly change: AtomicChange | undefined;
+  readonly lockToken?: Check['lockToken'];
+}
+
+export interface Timing {
+  readonly timeoutMs: number;
+  readonly isExplained: boolean;
+}
+
+export type TransactionHead = Timing &
+  Pick<AtomicWriteHead, 'principal' | 'idempotency' | 'isRetry' | 'retryForMs'>;
+
+export interface Failed {
+  readonly kind: 'failed';
+  readonly problem: Problem;
+  readonly isFinal?: true | undefined;
+}
+
+/** A result, and how it came about. */
+export interface Reported<Result> extends Pick<TransactionResponse, 'reports' | 'attempts'> {
+  readonly result: Result | Failed;
+}
+
+interface Read {
+  readonly kind: 'read';
+  readonly parts: readonly (AtomicPart | undefined)[];
+}
+
+export interface TransactionServiceOptions {
+  readonly port: Pick<CoordinatorPort, 'transaction' | 'snapshot' | 'cluster'>;
+  readonly atomic: AtomicService;
+  /** Milliseconds since the Unix epoch. Undefined while the time is not known. */
+  readonly nowMs: () => number | undefined;
+}
+
+/** Runs transactions and snapshots, independently of HTTP. */
+export class TransactionService {
+  private readonly options: TransactionServiceOptions;
+
+  constructor(options: TransactionServiceOptions) {
+    this.options = options;
+  }
+
+  async commit(head: TransactionHead, given: readonly Operation[]): Promise<Reported<TransactionCommitted>> {
+    const { timeoutMs, isExplained } = head;
+    const operations = given.map(coreOperationOf);
+    const identity = identityOf(head, given);
+    const atMs = this.nowMs('write');
+    const response = await this.options.port.transaction({
+      operations,
+      identity,
+      atMs,
+      timeoutMs,
+      isExplained,
+    });
+    const { result } = response;
+    if (result.kind === 'committed') return { ...response, result };
+    const problem = transactionProblemOf(result, operations, identity);
+    return { ...response, result: { kind: 'failed', problem, isFinal: result.isFinal } };
+  }
+
+  /** A key may be named more than once. */
+  async snapshot({ timeoutMs, isExplained }: Timing, named: readonly FullKey[]): Promise<Reported<Read>> {
+    const { port, atomic } = this.options;
+    const ids = named.map((key) => latin1(key));
+    const distinct = [...new Set(ids)];
+    const keys = named.filter((key, index) => ids.indexOf(latin1(key)) === index);
+    const atMs = this.nowMs('get');
+    const response = await port.snapshot({ keys, atMs, timeoutMs, isExplained });
+    const { result } = response;
+    if (result.kind === 'failed')
+      return { ...response, result: { kind: 'failed', problem: snapshotProblemOf(result.failure) } };
+    const parts = ids.map((id) => {
+      const value = result.values[distinct.indexOf(id)];
+      const found = value && atomic.resultOfValue(value, atMs);
+      if (found?.kind === 'failed') throw new Refused(found.problem);
+      return found?.part;
+    });
+    // The core has counted each key once.
+    if (parts.reduce((sum, part) => sum + (part?.value.length ?? 0), 0) > SNAPSHOT_BYTES_MAX)
+      throw new Refused(SNAPSHOT_TOO_LARGE);
+    return { ...response, result: { kind: 'read', parts } };
+  }
+
+  private nowMs(request: 'get' | 'write'): number {
+    const ms = this.options.nowMs();
+    if (ms !== undefined) return Math.max(0, Math.floor(ms));
+    const { cluster } = this.options.port;
+    throw new Refused(problemWithoutClock(cluster, request, majorityOf(cluster.replicas), 'owners'));
+  }
+}
+
+function coreOperationOf({ key, condition, change, lockToken }: Operation): TransactionOperation {
+  if (change === undefined) return { key, action: { kind: 'check', condition, lockToken } };
+  const action = actionOf(condition, undefined, change);
+  if (action.kind === 'get' || action.kind === 'touch') throw new Error(`a transaction has a ${action.kind}`);
+  return { key, action };
+}
+
+/**
+ * A transaction counts as a write of its primary, so a numbered writer has one receipt there for both. The fingerprint
+ * covers every operation. Receipts store both hashes, so their inputs must never change.
+ */
+function identityOf(
+  { principal, idempotency, isRetry, retryForMs }: TransactionHead,
+  operations: readonly Operation[],
+): RequestIdentity | undefined {
+  const primary = operations.find(({ change }) => change !== undefined);
+  if (idempotency === undefined || primary === undefined) return undefined;
+  const { sequence } = idempotency;
+  const inputs = operations.flatMap(({ key, condition, change, lockToken }) => [
+    key,
+    change === undefined ? `check ${lockToken ?? ''}` : '',
+    fingerprintOf(condition, change ?? DELETION),
+  ]);
+  return {
+    writer: digest8(principal, primary.key, sequence === undefined ? 'transaction' : '', idempotency.key),
+    sequence,
+    fingerprint: digest8(...inputs),
+    isRetry,
+    retryForMs,
+  };
+}
