@@ -25,6 +25,9 @@ import {
 import { type RawClient, rawClient } from './raw.ts';
 import { type RetryOptions, RetryPolicy } from './transport/retry.ts';
 import { Session } from './session.ts';
+import { Handles } from './transaction/handles.ts';
+import { transactions } from './transaction/transactions.ts';
+import type { Transactions } from './transaction/types.ts';
 import type { Fetch, Transport } from './transport/transport.ts';
 import type { QuorumOptions } from './types.ts';
 
@@ -54,7 +57,7 @@ export interface ConnectOptions extends QuorumOptions {
   readonly transport?: Transport | undefined;
 }
 
-export interface Circlet {
+export interface Circlet extends Transactions {
   /** A handle for the values of a bucket. Buckets need not be created, and this sends no request. */
   bucket(name: string, options: BucketOptions<string> & { readonly format: 'text' }): Bucket<string>;
   bucket(name: string, options: BucketOptions<Uint8Array> & { readonly format: 'bytes' }): Bucket<Uint8Array>;
@@ -103,7 +106,9 @@ function clientOf(given: ConnectOptions): Circlet {
   const atomicParts = { raw, http, retry, lanes: new Lanes(), waitingRoom: new WaitingRoom() };
   const closing = new AbortController();
   const closed = closing.signal;
+  const handles = new Handles();
   return {
+    ...transactions(atomicParts, handles, { timeoutMs, deadlineMs }),
     close: () => closing.abort(),
     raw: withCheckedOptions(raw, RAW_CALLS, deadlineMs, closed),
     bucket: <T>(name: string, ofCaller?: BucketOptions<T>): Bucket<T> => {
@@ -114,7 +119,8 @@ function clientOf(given: ConnectOptions): Circlet {
     atomic: <T>(name: string, ofCaller?: AtomicBucketOptions<T>): AtomicBucket<T> => {
       const own = checkedOptions('atomic()', ofCaller, ATOMIC_BUCKET);
       const handle = new AtomicHandle(atomicParts, name, { ...own, timeoutMs: own.timeoutMs ?? timeoutMs });
-      return { name, ...withCheckedOptions(handle, ATOMIC_CALLS, own.deadlineMs ?? deadlineMs, closed) };
+      const calls = withCheckedOptions(handle, ATOMIC_CALLS, own.deadlineMs ?? deadlineMs, closed);
+      return handles.add({ name, ...calls }, own);
     },
   };
 }

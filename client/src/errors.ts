@@ -27,6 +27,7 @@ export type ErrorCode =
   | 'token_failed'
   | 'unexpected_response'
   | 'unreachable'
+  | 'upgrade_required'
   | 'watch_stalled'
   | (string & {});
 
@@ -46,7 +47,7 @@ export interface Problem {
   readonly ownersDown?: true | undefined;
   /** The current ETag, when a condition failed. */
   readonly etag?: string | undefined;
-  /** The index of the operation for which a patch was refused. */
+  /** The index of the operation for which a patch or a transaction was refused. */
   readonly operation?: number | undefined;
   /** After `out_of_range`: the time left until the counter expires, and that instant in ISO 8601. */
   readonly ttlSeconds?: number | undefined;

@@ -22,6 +22,8 @@ export {
   ValueError,
 } from './errors.ts';
 export type { RawClient } from './raw.ts';
+export { TransactionError } from './transaction/error.ts';
+export type * from './transaction/types.ts';
 export type { RetryOptions } from './transport/retry.ts';
 export {
   type Fetch,

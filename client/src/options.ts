@@ -19,10 +19,10 @@ import type { MirrorOptions, WatchOptions, WatchRange } from './watch/types.ts';
 /** Lists the options of each call, and refuses others. In JavaScript, `{ ttl: 60 }` or `keys('a')` would otherwise be ignored without a word. */
 
 const QUORUM = ['r', 'w', 'pr', 'pw', 'sloppy'] as const;
-const REQUEST = ['timeoutMs', 'deadlineMs', 'signal', 'traceparent'] as const;
+export const REQUEST = ['timeoutMs', 'deadlineMs', 'signal', 'traceparent'] as const;
 const CALL = [...QUORUM, ...REQUEST] as const;
 export const TTL = ['ttlSeconds', 'keepTtl'] as const;
-const IDENTITY = ['idempotencyKey', 'sequence'] as const;
+export const IDENTITY = ['idempotencyKey', 'sequence'] as const;
 const CONDITION = ['ifMatch', 'ifRevision'] as const;
 const RAW_DELETE = [...CALL, 'context', ...IDENTITY, ...CONDITION, 'explain', 'atomic'] as const;
 

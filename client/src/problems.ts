@@ -88,6 +88,9 @@ function retryAfterMs(header: string | undefined): number | undefined {
 
 const EXPLANATION: Shape = {
   traceId: 'string',
+  'attempts?': [
+    { attempt: 'number', afterMs: 'number', tookMs: 'number', outcome: 'string', blocked: ['number'] },
+  ],
   operations: [
     {
       does: 'string',

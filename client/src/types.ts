@@ -413,8 +413,23 @@ export interface KeyLocation {
 /** The replicas that a request called, and what they answered. */
 export interface Explanation {
   readonly traceId: string;
+  /** The last attempts at a transaction, each with the operations whose keys another request held. */
+  readonly attempts?:
+    | readonly {
+        readonly attempt: number;
+        readonly afterMs: number;
+        readonly tookMs: number;
+        readonly outcome: string;
+        readonly blocked: readonly number[];
+      }[]
+    | undefined;
+  readonly operationsOmitted?: number | undefined;
   readonly operations: readonly {
     readonly does: string;
+    /** Which step of a transaction this is. */
+    readonly step?:
+      | { readonly name: string; readonly attempt: number; readonly operation: number }
+      | undefined;
     readonly epoch: number;
     readonly vnode: number;
     readonly replicas: number;

@@ -52,7 +52,7 @@ export interface AtomicParts extends LockParts {
 const UPDATE_ATTEMPTS = 100;
 
 /** What is behind each entry that `getEntry` returned, so that `compareAndSet` keeps what the entry does not show. */
-const sources = new WeakMap<object, Stored>();
+export const sources = new WeakMap<object, Stored>();
 
 export class AtomicHandle<T> implements AtomicBucket<T> {
   readonly name: string;
@@ -412,7 +412,7 @@ export class AtomicHandle<T> implements AtomicBucket<T> {
 }
 
 /** An error without an outcome came before any write. */
-async function withKnownOutcome<R>(write: () => Promise<R>): Promise<R> {
+export async function withKnownOutcome<R>(write: () => Promise<R>): Promise<R> {
   try {
     return await write();
   } catch (error) {

@@ -81,6 +81,11 @@ export class Lease implements Lock {
     return lease;
   }
 
+  /** For a transaction that checks the lock. */
+  static keyOf(lease: Lease): Pick<LockRequests, 'bucket' | 'key' | 'path'> {
+    return lease.#requests;
+  }
+
   /** It checks the clock, because the timer is late after the event loop was blocked or the machine slept. */
   get signal(): AbortSignal {
     if (this.#leftMs() <= 0) this.#expire();

@@ -27,6 +27,7 @@ const GRANT: Shape = { lease: 'string', token: 'string', waitedMs: 'number' };
 /** The requests to `/v1/locks` for one acquisition. Each is safe to repeat. A `deadlineMs` bounds each, beyond its wait. */
 export class LockRequests {
   readonly bucket: string;
+  readonly key: string;
   readonly path: string;
   readonly #http: Http;
   readonly #headers: Call['headers'];
@@ -37,6 +38,7 @@ export class LockRequests {
 
   constructor(http: Http, bucket: string, key: string, ttlSeconds: number, value: string | undefined) {
     this.bucket = bucket;
+    this.key = key;
     this.path = keyPath(bucket, key);
     this.#http = http;
     this.#headers = { 'idempotency-key': randomName(), 'circlet-ttl': ttlSeconds };

@@ -1,0 +1,158 @@
+import type { Stored } from '../atomic/atomic-key.ts';
+import { toBase64 } from '../bytes.ts';
+import { invalidParameter } from '../errors.ts';
+import type { TtlOptions } from '../types.ts';
+import { TransactionError } from './error.ts';
+import type { Named, Target } from './handles.ts';
+
+/** What must be true of a key before the transaction. A field that is undefined asks for nothing. */
+export interface Check {
+  readonly exists: boolean;
+  readonly etag?: string | undefined;
+  readonly revision?: bigint | undefined;
+  readonly lockToken?: bigint | undefined;
+  /** The value that the caller has read. A put keeps its content type, its metadata and the digits of its numbers. */
+  readonly source?: Stored | undefined;
+}
+
+export type Write = { readonly target: Target } & (
+  | { readonly op: 'put'; readonly value: Uint8Array; readonly ttl: TtlOptions }
+  /** The JSON text of the operations of each step, without brackets. */
+  | { readonly op: 'patch'; readonly operations: readonly string[]; readonly ttl: TtlOptions }
+  | { readonly op: 'delete' }
+);
+
+export interface Operation {
+  readonly at: Named;
+  readonly write: Write | undefined;
+  readonly json: string;
+}
+
+/** Merges the steps of a transaction, because a request has only one operation for each key. */
+export class Plan {
+  readonly #checks = new Map<string, Check & { readonly at: Named }>();
+  readonly #writes = new Map<string, Write>();
+  /** A key whose steps cannot all succeed, whatever is stored. */
+  #impossible: Named | undefined;
+  #isClosed = false;
+
+  get isEmpty(): boolean {
+    return this.#checks.size + this.#writes.size === 0;
+  }
+
+  /** Refuses further steps, which would otherwise be lost without a word. */
+  close(): void {
+    this.#isClosed = true;
+  }
+
+  writeOf({ path }: Named): Write | undefined {
+    return this.#writes.get(path);
+  }
+
+  sourceOf({ path }: Named): Stored | undefined {
+    return this.#checks.get(path)?.source;
+  }
+
+  check(at: Named, check: Check): void {
+    this.#assertOpen();
+    const earlier = this.#checks.get(at.path) ?? check;
+    if ((earlier.lockToken === undefined) !== (check.lockToken === undefined))
+      throw invalidParameter(LOCK_ALONE);
+    const shared = COMPARED.filter((field) => earlier[field] !== undefined && check[field] !== undefined);
+    if (shared.some((field) => earlier[field] !== check[field])) this.#impossible ??= at;
+    if (
+      namesVersion(earlier) &&
+      namesVersion(check) &&
+      !shared.includes('etag') &&
+      !shared.includes('revision')
+    )
+      throw invalidParameter('A transaction cannot check one key both by its ETag and by its revision.');
+    this.#checks.set(at.path, {
+      ...earlier,
+      at,
+      etag: earlier.etag ?? check.etag,
+      revision: earlier.revision ?? check.revision,
+      source: earlier.source ?? check.source,
+    });
+  }
+
+  /** Requires that the key has no value after the steps so far. */
+  checkFree(at: Named): void {
+    const earlier = this.writeOf(at);
+    if (earlier === undefined) this.check(at, { exists: false });
+    else if (earlier.op !== 'delete') this.#impossible ??= at;
+  }
+
+  write(write: Write): void {
+    this.#assertOpen();
+    const earlier = this.writeOf(write.target);
+    this.#writes.set(write.target.path, earlier === undefined ? write : merged(earlier, write));
+  }
+
+  /** The writes come first, in the caller's order, so the first operation is the primary. */
+  operations(): readonly Operation[] {
+    if (this.#impossible !== undefined) {
+      const isLock = this.#checks.get(this.#impossible.path)?.lockToken !== undefined;
+      throw new TransactionError(
+        this.#impossible,
+        'a condition contradicts another step, or the value that was read; nothing was written.',
+        { code: isLock ? 'lock_lost' : 'precondition_failed' },
+      );
+    }
+    const written = [...this.#writes.values()].map(({ target }) => target);
+    const checked = [...this.#checks.values()]
+      .map(({ at }) => at)
+      .filter(({ path }) => !this.#writes.has(path));
+    return [...written, ...checked].map((at) => {
+      const write = this.writeOf(at);
+      return { at, write, json: jsonOf(at, this.#checks.get(at.path), write) };
+    });
+  }
+
+  #assertOpen(): void {
+    if (this.#isClosed)
+      throw invalidParameter('This transaction has ended, and takes no more steps. Is an await missing?');
+  }
+}
+
+const COMPARED = ['exists', 'etag', 'revision', 'lockToken'] as const;
+const LOCK_ALONE = 'A transaction that checks a lock can have no other step on the key of that lock.';
+
+function namesVersion({ etag, revision }: Check): boolean {
+  return etag !== undefined || revision !== undefined;
+}
+
+function merged(earlier: Write, later: Write): Write {
+  if (earlier.op !== 'patch' && later.op !== 'patch') return later;
+  if (earlier.op !== 'patch' || later.op !== 'patch')
+    throw invalidParameter(
+      'A transaction cannot both patch or increment a key, and set or delete it. Set the final value instead.',
+    );
+  const ttlSeconds = earlier.ttl.ttlSeconds ?? later.ttl.ttlSeconds;
+  const keepTtl = earlier.ttl.keepTtl ?? later.ttl.keepTtl;
+  return {
+    ...earlier,
+    operations: [...earlier.operations, ...later.operations],
+    ttl: { ttlSeconds, keepTtl },
+  };
+}
+
+function jsonOf({ bucket, key }: Named, check: Check | undefined, write: Write | undefined): string {
+  if (write !== undefined && check?.lockToken !== undefined) throw invalidParameter(LOCK_ALONE);
+  const head = { op: write?.op ?? 'check', bucket, key, ...(check && conditionOf(check)) };
+  if (write === undefined || write.op === 'delete') return JSON.stringify(head);
+  const seconds = write.ttl.ttlSeconds ?? write.target.options.ttlSeconds;
+  // A count may be given as digits.
+  const ttl = { ttlSeconds: seconds === undefined ? undefined : Number(seconds), keepTtl: write.ttl.keepTtl };
+  if (write.op === 'patch')
+    return `${JSON.stringify({ ...head, ...ttl }).slice(0, -1)},"operations":[${write.operations.join(',')}]}`;
+  const { contentType = write.target.codec.contentType, meta } = check?.source ?? {};
+  return JSON.stringify({ ...head, ...ttl, contentType, meta, valueBase64: toBase64(write.value) });
+}
+
+function conditionOf({ exists, etag, revision, lockToken }: Check): Record<string, string> {
+  if (lockToken !== undefined) return { ifLockToken: `${lockToken}` };
+  if (etag !== undefined) return { ifMatch: etag };
+  if (revision !== undefined) return { ifRevision: `${revision}` };
+  return exists ? { ifMatch: '*' } : { ifNoneMatch: '*' };
+}

@@ -1,0 +1,132 @@
+import type * as wire from '@circlet/api/transactions.ts';
+import { type Stored, storedOf } from '../atomic/atomic-key.ts';
+import type { AtomicParts } from '../atomic/handle.ts';
+import { toUtf8 } from '../bytes.ts';
+import { CircletError, withOutcome } from '../errors.ts';
+import { keyPath } from '../names.ts';
+import { quorumQuery } from '../query.ts';
+import { batchResults, jsonOf } from '../responses.ts';
+import type { Shape } from '../shape.ts';
+import { abortable } from '../transport/abort.ts';
+import type { Call, Reply } from '../transport/call.ts';
+import type { Http } from '../transport/http.ts';
+import type { RequestOptions } from '../types.ts';
+import { identifyWrite } from '../writes/writes.ts';
+import { TransactionError } from './error.ts';
+import type { Named } from './handles.ts';
+import type { Operation } from './plan.ts';
+import type { CommitOptions, Committed } from './types.ts';
+
+const JSON_BODY = { 'content-type': 'application/json' };
+export const COMMITTED: Shape = {
+  'etag?': 'string',
+  'revision?': 'string',
+  results: [{ 'counter?': 'number' }],
+};
+
+/**
+ * Sends a transaction after the client's earlier writes of its keys. They would hold it up anyway, and so the client
+ * needs only one writer id, and one receipt, on a busy primary.
+ */
+export async function commit(
+  { http, lanes }: AtomicParts,
+  operations: readonly Operation[],
+  options: CommitOptions,
+): Promise<Committed> {
+  if (operations.length === 0) return committedOf(operations, { results: [] });
+  const writes = operations.flatMap(({ write }) => write ?? []);
+  const paths = writes.map(({ target }) => target.path);
+  return await lanes.exclusiveAll(paths, options.signal, async () => {
+    for (const write of writes)
+      if (write.op === 'put')
+        await abortable(write.target.codec.verify(write.value, write.target), options.signal);
+    const reply = await send(http, operations, paths[0], options);
+    return committedOf(operations, jsonOf(reply, COMMITTED, 'unknown') as wire.TransactionResult);
+  });
+}
+
+/** A transaction is numbered and retried as a write of its primary. Without one it only checks, and is safe to repeat. */
+async function send(
+  http: Http,
+  operations: readonly Operation[],
+  primary: string | undefined,
+  options: CommitOptions,
+): Promise<Reply> {
+  const identity =
+    primary === undefined
+      ? undefined
+      : identifyWrite('put', `/atomic/${primary}`, { ...options, atomic: true }, http);
+  const call: Call = {
+    method: 'POST',
+    path: `/v1/transaction${quorumQuery(options)}`,
+    headers: {
+      ...JSON_BODY,
+      'idempotency-key': identity?.idempotencyKey,
+      'circlet-sequence': identity?.sequence,
+    },
+    body: toUtf8(`{"operations":[${operations.map(({ json }) => json).join(',')}]}`),
+    isWrite: identity !== undefined,
+    idempotent: identity?.idempotent ?? true,
+    hasReceipt: identity?.idempotencyKey !== undefined,
+  };
+  try {
+    return await http.send(call, options);
+  } catch (error) {
+    throw refusalIn(error, operations) ?? explainMissingRoute(error);
+  } finally {
+    identity?.release();
+  }
+}
+
+function refusalIn(error: unknown, operations: readonly Operation[]): TransactionError | undefined {
+  if (!(error instanceof CircletError) || error.outcome === 'unknown' || error.retryable) return undefined;
+  const refused = operations[error.problem?.operation ?? -1];
+  return refused && new TransactionError(refused.at, error.message, error);
+}
+
+function committedOf(
+  operations: readonly Operation[],
+  { etag, revision, results }: wire.TransactionResult,
+): Committed {
+  const counters = new Map(operations.map(({ at }, index) => [at.path, results[index]?.counter]));
+  return {
+    etag,
+    revision: revision === undefined ? undefined : BigInt(revision),
+    counter: (bucket, key) => counters.get(keyPath(bucket.name, key)),
+  };
+}
+
+export async function readSnapshot(
+  http: Http,
+  keys: readonly Named[],
+  options: RequestOptions,
+): Promise<(Stored | undefined)[]> {
+  if (keys.length === 0) return [];
+  const call: Call = {
+    method: 'POST',
+    path: `/v1/snapshot${quorumQuery(options)}`,
+    headers: JSON_BODY,
+    body: toUtf8(JSON.stringify({ keys: keys.map(({ bucket, key }) => ({ bucket, key })) })),
+    isWrite: false,
+    idempotent: true,
+  };
+  try {
+    const isWrite = keys.map(() => false);
+    return batchResults(await http.send(call, options), isWrite).map((result) => {
+      if (result instanceof CircletError) throw result;
+      return storedOf(result);
+    });
+  } catch (error) {
+    throw withOutcome(explainMissingRoute(error), undefined);
+  }
+}
+
+/** A coordinator of an earlier release has neither route. */
+function explainMissingRoute(error: unknown): unknown {
+  if (!(error instanceof CircletError) || error.code !== 'not_found') return error;
+  const { outcome, status, traceId } = error;
+  return new CircletError(
+    'This coordinator has no transactions or snapshots, which need a release after 0.3.0. Upgrade the cluster, and check that the URL has the public port and no /v1.',
+    { code: 'upgrade_required', outcome, status, traceId, cause: error },
+  );
+}

@@ -1,0 +1,134 @@
+import type { Stored } from '../atomic/atomic-key.ts';
+import { sources } from '../atomic/handle.ts';
+import { Lease } from '../atomic/lease.ts';
+import type { IncrementOptions, Lock, Version } from '../atomic/types.ts';
+import { fromUtf8 } from '../bytes.ts';
+import { invalidParameter } from '../errors.ts';
+import { checkedOptions, TTL } from '../options.ts';
+import { beforeWrite, patchBody } from '../raw.ts';
+import type { PatchOperation, TtlOptions } from '../types.ts';
+import type { Handles, Target } from './handles.ts';
+import type { Check, Plan, Write } from './plan.ts';
+import type { AnyAtomicBucket, TransactionSteps } from './types.ts';
+
+/** Validates each step and adds it to a plan. Values are encoded at once, because the caller may change them later. */
+export class Steps implements TransactionSteps {
+  readonly #handles: Handles;
+  readonly #plan: Plan;
+  readonly #reads: ReadonlyMap<string, Read> | undefined;
+
+  constructor(handles: Handles, plan: Plan, reads?: ReadonlyMap<string, Read>) {
+    this.#handles = handles;
+    this.#plan = plan;
+    this.#reads = reads;
+  }
+
+  check(bucket: AnyAtomicBucket, key: string, expected: Partial<Version> | undefined): this {
+    return this.#step(bucket, key, (target) => this.#plan.check(target, checkOf(expected)));
+  }
+
+  checkExists(bucket: AnyAtomicBucket, key: string): this {
+    return this.#step(bucket, key, (target) => this.#plan.check(target, { exists: true }));
+  }
+
+  checkLock(lock: Lock | AnyAtomicBucket, key?: string, token?: bigint): this {
+    beforeWrite(() => {
+      if (lock instanceof Lease) this.#plan.check(Lease.keyOf(lock), { exists: true, lockToken: lock.token });
+      else if (key !== undefined && typeof token === 'bigint')
+        this.#plan.check(this.#handles.target(lock as AnyAtomicBucket, key), {
+          exists: true,
+          lockToken: token,
+        });
+      else
+        throw invalidParameter('checkLock() takes a lock, or a bucket, a key and a token that is a bigint.');
+    });
+    return this;
+  }
+
+  set(bucket: AnyAtomicBucket, key: string, value: unknown, options?: TtlOptions): this {
+    return this.#step(bucket, key, (target) =>
+      this.#plan.write(this.#put(target, value, checkedOptions('set()', options, TTL))),
+    );
+  }
+
+  create(bucket: AnyAtomicBucket, key: string, value: unknown, options?: TtlOptions): this {
+    return this.#step(bucket, key, (target) => {
+      const put = this.#put(target, value, checkedOptions('create()', options, TTL));
+      this.#plan.checkFree(target);
+      this.#plan.write(put);
+    });
+  }
+
+  delete(bucket: AnyAtomicBucket, key: string, unexpected?: never): this {
+    return this.#step(bucket, key, (target) => {
+      // Ignoring a condition would turn a guarded delete into an unguarded one.
+      if (unexpected !== undefined)
+        throw invalidParameter('In a transaction, delete() takes no options. Add a condition with check().');
+      this.#plan.write({ op: 'delete', target });
+    });
+  }
+
+  increment(bucket: AnyAtomicBucket, key: string, by = 1, options?: IncrementOptions): this {
+    return this.#step(bucket, key, (target) => {
+      const { path, min, max, ...ttl } = checkedOptions('increment()', options, [
+        'path',
+        'min',
+        'max',
+        ...TTL,
+      ]);
+      if (!Number.isSafeInteger(by))
+        throw invalidParameter(
+          'The amount must be a safe integer, as in increment(bucket, key, 1, options).',
+        );
+      const fields = typeof path === 'string' ? [path] : path;
+      this.#plan.write(patchOf(target, [{ op: 'increment', path: fields, by, min, max }], ttl));
+    });
+  }
+
+  patch(
+    bucket: AnyAtomicBucket,
+    key: string,
+    operations: readonly PatchOperation[],
+    options?: TtlOptions,
+  ): this {
+    return this.#step(bucket, key, (target) =>
+      this.#plan.write(patchOf(target, operations, checkedOptions('patch()', options, TTL))),
+    );
+  }
+
+  #step(bucket: AnyAtomicBucket, key: string, add: (target: Target) => void): this {
+    beforeWrite(() => add(this.#handles.target(bucket, key)));
+    return this;
+  }
+
+  #put(target: Target, value: unknown, ttl: TtlOptions): Write {
+    const source = this.#reads?.get(target.path)?.stored ?? this.#plan.sourceOf(target);
+    return { op: 'put', target, ttl, value: target.codec.encode(value, target, source && [source.value]) };
+  }
+}
+
+/** What an attempt of `transact` found under a key. */
+export interface Read {
+  readonly target: Target;
+  readonly stored: Stored | undefined;
+}
+
+function checkOf(expected: Partial<Version> | undefined): Check {
+  if (expected === undefined) return { exists: false };
+  const { etag, revision } = expected ?? {};
+  const isTag = typeof etag === 'string' && /^"[^"]*"$/.test(etag);
+  const isRevision = typeof revision === 'bigint';
+  if (isTag || (etag === undefined && isRevision))
+    return { exists: true, etag, revision: isRevision ? revision : undefined, source: sources.get(expected) };
+  throw invalidParameter(
+    'check() takes an entry, a version or { revision } with a bigint, not the value itself. Undefined stands for no value.',
+  );
+}
+
+function patchOf(target: Target, operations: readonly PatchOperation[], ttl: TtlOptions): Write {
+  if ((target.options.format ?? 'json') !== 'json')
+    throw invalidParameter('increment() and patch() need a handle with the format json.');
+  const list = fromUtf8(patchBody(operations))?.slice('{"operations":['.length, -']}'.length);
+  if (!list) throw invalidParameter('patch() needs at least one operation.');
+  return { op: 'patch', target, ttl, operations: [list] };
+}
