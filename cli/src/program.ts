@@ -23,6 +23,7 @@ import { addServers } from './commands/servers.ts';
 import { addStatus } from './commands/status.ts';
 import { addTake } from './commands/take.ts';
 import { addTouch } from './commands/touch.ts';
+import { addTransaction } from './commands/transaction.ts';
 import { addWait } from './commands/wait.ts';
 import { addWatch } from './commands/watch.ts';
 import { addToken } from './commands/token.ts';
@@ -33,7 +34,7 @@ import { sayError } from './output/terminal.ts';
 /** The commands, under their headings in the help. */
 const GROUPS: Readonly<Record<string, readonly ((program: Command) => void)[]>> = {
   'Keys of either kind:': [addGet, addPut, addDelete, addTouch, addLs, addWatch],
-  'Atomic keys only:': [addIncrement, addPatch, addTake, addLock, addHolder],
+  'Atomic keys only:': [addIncrement, addPatch, addTake, addTransaction, addLock, addHolder],
   'Buckets:': [addBuckets, addImport, addExport, addReconcile],
   'Run a cluster:': [addServers, addKubernetes],
   'Inspect a cluster:': [addStatus, addWait, addLocate, addExplain, addReport],

@@ -26,7 +26,7 @@ Exit codes:
   4    get: several concurrent values (siblings)
   5    no response, no quorum or overloaded; a write's outcome may be unknown (the message says)
   6    status: keys are unavailable, a node is down, not ready or has a full disk, or an alarm lasts; wait: the time is up
-  7    --if-absent, --if-match or the bound of an increment did not hold; nothing was written; lock: --wait is over
+  7    --if-absent, --if-match, a transaction's condition or the bound of an increment did not hold; nothing was written; lock: --wait is over
   8    lock: the lock was lost; otherwise it exits as its command did
   130  interrupted (SIGINT)
   143  terminated (SIGTERM)`;

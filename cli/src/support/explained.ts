@@ -78,6 +78,10 @@ function explained(
 ): Explained {
   if (explanation === undefined)
     throw new CircletError(`${status} without a Circlet-Explain`, { code: 'unexpected_response', outcome });
+  return { status, code, explanation: explanationOf(explanation) };
+}
+
+export function explanationOf(explanation: Wire): Explanation {
   const operations = explanation.operations.map(
     ({ does, epoch, vnode, replicas, need, nodes, calls, callsOmitted, repairs }) => ({
       does,
@@ -104,5 +108,5 @@ function explained(
       repairs,
     }),
   );
-  return { status, code, explanation: { traceId: explanation.traceId, operations } };
+  return { traceId: explanation.traceId, operations };
 }

@@ -25,7 +25,7 @@ export async function argumentOrFile(
 }
 
 /** Reads a value from a file, or from stdin for `-`. */
-async function readValue(source: string): Promise<Buffer> {
+export async function readValue(source: string): Promise<Buffer> {
   const action = source === '-' ? 'read standard input' : `read ${source}`;
   const chunks: Buffer[] = [];
   let bytes = 0;
