@@ -28,6 +28,7 @@ import { ActiveRequests, type RequestLimits } from './request/active-requests.ts
 import { RequestExecutor } from './request/request-executor.ts';
 import { type CoordinatorEffect, type CoordinatorTimer, Step } from './step.ts';
 import type { SnapshotRequest, TransactionRequest } from './transactions/contract.ts';
+import { Transactions } from './transactions/transactions.ts';
 import type { WatchPull, WatchRequest } from './watch/contract.ts';
 import { QuorumReads } from './watch/reads.ts';
 import { Watches } from './watch/watches.ts';
@@ -158,6 +159,7 @@ export class Coordinator implements Machine<CoordinatorEvent, CoordinatorEffect>
   private readonly listings: Listings;
   private readonly watches: Watches;
   private readonly locks: Locks;
+  private readonly transactions: Transactions;
 
   constructor(options: CoordinatorOptions) {
     const { cluster, clusterKey, siblingsMax, zone } = options;
@@ -165,7 +167,13 @@ export class Coordinator implements Machine<CoordinatorEvent, CoordinatorEffect>
     this.operations = new Operations(this.step, this.clusterState, clusterKey, siblingsMax);
     this.requests = new ActiveRequests(this.step, this.clusterState, this.operations, options);
     this.executor = new RequestExecutor(this.step, this.clusterState, this.operations, this.requests);
-    this.atomicExecutor = new AtomicExecutor(this.step, this.clusterState, this.operations, this.requests);
+    this.atomicExecutor = new AtomicExecutor(
+      this.step,
+      this.clusterState,
+      this.operations,
+      this.requests,
+      () => this.transactions,
+    );
     this.changes = new TopologyChanges(this.step, this.clusterState);
     this.forwarder = new NodeForwarder(this.step, this.clusterState);
     this.usageForwarder = new NodeForwarder(this.step, this.clusterState, USAGE_LIMITS);
@@ -182,6 +190,7 @@ export class Coordinator implements Machine<CoordinatorEvent, CoordinatorEffect>
     const reads = new QuorumReads(step, clusterState, operations, requests, atomicExecutor);
     this.watches = new Watches(step, clusterState, reads, clusterKey);
     this.locks = new Locks(step, requests, atomicExecutor, this.watches, clusterKey);
+    this.transactions = new Transactions(step, clusterState, requests, atomicExecutor, this.watches.tasks);
   }
 
   handle(event: CoordinatorEvent, now: Now): readonly CoordinatorEffect[] {
@@ -197,6 +206,12 @@ export class Coordinator implements Machine<CoordinatorEvent, CoordinatorEffect>
         break;
       case 'atomic':
         this.atomicExecutor.begin(event.request);
+        break;
+      case 'transaction':
+        this.transactions.begin(event.request);
+        break;
+      case 'snapshot':
+        this.transactions.snapshot(event.request);
         break;
       case 'lock':
         this.locks.begin(event.request);
@@ -401,6 +416,9 @@ export class Coordinator implements Machine<CoordinatorEvent, CoordinatorEffect>
         break;
       case 'lock':
         this.locks.onTimer(timer.key, timer.request);
+        break;
+      case 'transaction':
+        this.transactions.onTimer(timer.id);
         break;
       case 'operations':
         this.operations.onTimer(timer.atMs);

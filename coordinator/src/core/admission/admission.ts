@@ -27,6 +27,7 @@ const PAGES_UNDER_OVERLOAD = 4;
  *    a batch starts               hasRoomForBatch
  *    a listing of values starts   admitValuePage
  *    a read or write starts       admit, hasRoomForWrite
+ *    it has several keys          admitFurtherKeys
  *    its value is large           hasRoomForTransfer
  *    a batch or listing grows     hasRoomForValues
  *    a response is ready          hasRoomForResponse
@@ -50,6 +51,7 @@ export class Admission {
   private readonly bytesMax: number;
   private readonly admitted = new InFlight<{ readonly id: number; readonly isExempt: boolean }>();
   private exempt = 0;
+  private furtherKeys = 0;
   private valuePages = 0;
   private cutShortMs = Number.NEGATIVE_INFINITY;
 
@@ -61,7 +63,7 @@ export class Admission {
   }
 
   get isFull(): boolean {
-    return this.active + this.queued >= this.requestsMax;
+    return this.active + this.queued + this.furtherKeys >= this.requestsMax;
   }
 
   /**
@@ -85,6 +87,18 @@ export class Admission {
     this.admitted.delete(id);
     this.active--;
     if (request.isExempt) this.exempt--;
+  }
+
+  /** A transaction counts as one request for each key. One alone fits whatever the limit, or it could never run. */
+  admitFurtherKeys(count: number): boolean {
+    const total = this.active + this.furtherKeys + count;
+    if (this.furtherKeys > 0 && total > this.requestsMax) return false;
+    this.furtherKeys += count;
+    return true;
+  }
+
+  releaseFurtherKeys(count: number): void {
+    this.furtherKeys -= count;
   }
 
   /** Whether the request uses the internal reserve, so that no limit applies to it. */
@@ -146,6 +160,6 @@ export class Admission {
 
   /** Call when a failed state machine is replaced: its operations are gone, and release nothing. */
   forgetOperations(): void {
-    this.smallBytes = this.largeBytes = 0;
+    this.smallBytes = this.largeBytes = this.furtherKeys = 0;
   }
 }

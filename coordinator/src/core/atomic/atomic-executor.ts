@@ -2,32 +2,55 @@ import { isAtomicKey } from '@circlet/shared/atomic/key.ts';
 import { hasExpired, hasPendingClaim, registerOf, valueOf } from '@circlet/shared/atomic/register.ts';
 import { revisionNumber } from '@circlet/shared/atomic/revision.ts';
 import type { KeyState } from '@circlet/shared/causality/key-state.ts';
-import { decodeState } from '@circlet/shared/causality/state-codec.ts';
 import { DecodeError } from '@circlet/shared/codec/bytes.ts';
+import type { ProposeReply } from '@circlet/shared/protocol/coordinator-node/atomic.ts';
 import { addressOf, type FrameHeader } from '@circlet/shared/protocol/frame.ts';
 import { TIMEOUT_MS_DEFAULT } from '@circlet/shared/protocol/limits.ts';
 import type { MessageOf } from '@circlet/shared/protocol/message.ts';
 import { positionOf, vnodeOf } from '@circlet/shared/ring/position.ts';
-import type { Failure, GetRequest, Outcome, Quorum } from '../client.ts';
+import type { Failure, GetRequest, Quorum } from '../client.ts';
 import type { ClusterState } from '../cluster/cluster-state.ts';
 import { majorityOfOwners } from '../request/quorum.ts';
 import type { ActiveRequests } from '../request/active-requests.ts';
 import type { Traceable } from '../rpc/trace-buffer.ts';
 import type { Operations } from '../rpc/operations.ts';
 import type { Step } from '../step.ts';
-import { bytesOf, ConsensusRun, type RunEnv } from './consensus-run.ts';
+import { bytesOf, ConsensusRun, type RunEnv, type StepRun } from './consensus-run.ts';
 import type { ConsensusResult } from './consensus.ts';
 import type { AtomicRequest, AtomicResult, AtomicValue } from './contract.ts';
 import { clockFor } from './expiry-clock.ts';
 import { KnownLeads } from './known-leads.ts';
 import { Lanes } from './lanes.ts';
-import { failed, liveValue, resultOfRead, resultOfVerdict } from './results.ts';
+import {
+  decodeVerdict,
+  failed,
+  liveValue,
+  type RegisterRead,
+  resultOfRead,
+  resultOfVerdict,
+  type Unavailable,
+  type Voted,
+} from './results.ts';
 
 /** N until a topology is known. It appears only in the failure that says so. */
 const DEFAULT_REPLICAS = 3;
 
-/** `stateOf` returns the state that a successful result was taken from. */
-type Done = (result: AtomicResult, stateOf: () => KeyState | undefined) => void;
+/** `after` is undefined unless a majority has answered. */
+type Done = (result: AtomicResult, after: RegisterRead | undefined) => void;
+type OnRead = (read: RegisterRead | Unavailable) => void;
+
+/** Takes over when a request finds that a transaction holds its key. */
+export interface IntentHandler {
+  /** Finds out which value a get must return. */
+  resolve(request: AtomicRequest, deadlineMs: number, read: RegisterRead, done: OnRead): void;
+  /** Waits until a blocked write can try again. */
+  waitFor(
+    request: AtomicRequest,
+    deadlineMs: number,
+    blocked: Voted,
+    done: (failure: Failure | undefined) => void,
+  ): void;
+}
 
 export interface AtomicOutcome {
   readonly result: AtomicResult;
@@ -42,18 +65,37 @@ export interface AtomicOutcome {
  *    put, delete, patch, touch    consensus
  */
 export class AtomicExecutor {
+  readonly lanes = new Lanes();
   private readonly step: Step;
   private readonly clusterState: ClusterState;
   private readonly operations: Operations;
   private readonly requests: ActiveRequests;
+  private readonly intents: () => IntentHandler;
   private readonly runEnv: RunEnv;
 
-  constructor(step: Step, clusterState: ClusterState, operations: Operations, requests: ActiveRequests) {
+  constructor(
+    step: Step,
+    clusterState: ClusterState,
+    operations: Operations,
+    requests: ActiveRequests,
+    intents: () => IntentHandler,
+  ) {
     this.step = step;
     this.clusterState = clusterState;
     this.operations = operations;
     this.requests = requests;
-    this.runEnv = { operations, requests, lanes: new Lanes(), knownLeads: new KnownLeads() };
+    this.intents = intents;
+    this.runEnv = {
+      operations,
+      requests,
+      lanes: this.lanes,
+      knownLeads: new KnownLeads(),
+      waitForIntent: ({ request, deadlineMs }, reply, done) => {
+        const blocked = this.decode(request, reply, false);
+        if (blocked.kind === 'failed') done(blocked.failure);
+        else intents().waitFor(request, deadlineMs, blocked, done);
+      },
+    };
   }
 
   begin(request: AtomicRequest): void {
@@ -61,14 +103,12 @@ export class AtomicExecutor {
     const quorum = this.quorumFor(request);
     const refusal = this.requests.open(request, quorum, action.kind === 'get' ? undefined : bytesOf(request));
     if (refusal !== undefined) this.respond(request, failed(refusal));
-    else this.run(request, quorum, (result) => this.respond(request, result));
+    else this.run(request, (result) => this.respond(request, result));
   }
 
   /** Runs a get for a watch, outside the limit on requests. */
-  get(request: AtomicRequest, done: (result: AtomicResult, state: KeyState | undefined) => void): void {
-    this.run(request, this.quorumFor(request), (result, stateOf) =>
-      done(result, result.kind === 'failed' ? undefined : stateOf()),
-    );
+  get(request: AtomicRequest, done: Done): void {
+    this.run(request, done);
   }
 
   /** Counts a request that will write as active, or returns why it is refused. */
@@ -78,11 +118,10 @@ export class AtomicExecutor {
 
   /** Runs an operation of a lock, whose requests were admitted before. */
   runForLock(request: AtomicRequest, done: (outcome: AtomicOutcome) => void): void {
-    this.run(request, this.quorumFor(request), (result, stateOf) => {
+    this.run(request, (result, after) => {
       this.requests.close(request.id);
       const isDecided = result.kind !== 'failed' || result.failure.code === 'precondition_failed';
-      const state = isDecided ? stateOf() : undefined;
-      const value = state && valueOf(registerOf(state, this.operations.ring.topology.generation));
+      const value = isDecided ? after?.value : undefined;
       done({ result, after: value && { value: liveValue(value), revision: revisionNumber(value.revision) } });
     });
   }
@@ -108,11 +147,27 @@ export class AtomicExecutor {
     return majorityOfOwners(this.clusterState.ring?.topology.replicas ?? DEFAULT_REPLICAS, timeoutMs);
   }
 
-  private run(request: AtomicRequest, quorum: Quorum, done: Done): void {
+  private run(request: AtomicRequest, done: Done): void {
     const deadlineMs = this.step.nowMs + request.timeoutMs;
-    if (request.action.kind === 'get' && !this.isMoving(request))
-      this.read(request, quorum, deadlineMs, done);
-    else this.runConsensus(request, quorum, deadlineMs, done);
+    if (request.action.kind !== 'get') {
+      this.propose(request, deadlineMs, undefined, (voted) => {
+        if (voted.kind === 'failed') done(voted, undefined);
+        else done(this.resultOf(request, voted), voted);
+      });
+      return;
+    }
+    const onRead: OnRead = (read) => {
+      if (read.kind === 'failed') done(read, undefined);
+      else if (read.value.intent === undefined) done(resultOfRead(read.value), read);
+      else this.intents().resolve(request, deadlineMs, read, onRead);
+    };
+    this.readRegister(request, deadlineMs, onRead);
+  }
+
+  /** Reads a key linearizably. The value may have an intent. */
+  readRegister(request: AtomicRequest, deadlineMs: number, done: OnRead): void {
+    if (this.isMoving(request)) this.propose(request, deadlineMs, undefined, done);
+    else this.read(request, this.quorumFor(request), deadlineMs, done);
   }
 
   /**
@@ -127,7 +182,7 @@ export class AtomicExecutor {
     return transitionReplicas.some((name) => name !== undefined);
   }
 
-  private read(request: AtomicRequest, quorum: Quorum, deadlineMs: number, done: Done): void {
+  private read(request: AtomicRequest, quorum: Quorum, deadlineMs: number, done: OnRead): void {
     const { id, key, atMs, isExplained = false, isTraced = false, traceBuffer } = request;
     // The fields are in the order of an ordinary get, so that both have one shape.
     const get: Traceable<GetRequest> = {
@@ -144,8 +199,8 @@ export class AtomicExecutor {
     };
     this.requests.read(get, deadlineMs, (read) => {
       const result = read.kind === 'failed' ? read : this.resultIfSettled(request, read.read.agreed);
-      if (result === undefined) this.runConsensus(request, quorum, deadlineMs, done);
-      else done(result, () => (read.kind === 'read' ? read.read.agreed : undefined));
+      if (result === undefined) this.propose(request, deadlineMs, undefined, done);
+      else done(result);
     });
   }
 
@@ -153,7 +208,10 @@ export class AtomicExecutor {
    * Returns the result of a get if a majority of the owners have one state, which shows that its value was chosen
    * (rule 28). That does not follow under a claim, because the value may have been copied there after the promise.
    */
-  private resultIfSettled(request: AtomicRequest, agreed: KeyState | undefined): AtomicResult | undefined {
+  private resultIfSettled(
+    request: AtomicRequest,
+    agreed: KeyState | undefined,
+  ): RegisterRead | Unavailable | undefined {
     // The read may have restarted in an epoch in which a move began.
     if (agreed === undefined || this.isMoving(request)) return undefined;
     const { ring } = this.operations;
@@ -161,33 +219,56 @@ export class AtomicExecutor {
       const register = registerOf(agreed, ring.topology.generation);
       if (hasPendingClaim(register)) return undefined;
       const value = valueOf(register);
-      return hasExpired(value, clockFor(ring, request.atMs)) ? undefined : resultOfRead(value);
+      const read = { kind: 'chosen' as const, value, state: agreed };
+      return hasExpired(value, clockFor(ring, request.atMs)) ? undefined : read;
     } catch (error) {
-      return this.unreadable(error, undefined);
+      return this.unreadable(error, request);
     }
   }
 
-  private runConsensus(request: AtomicRequest, quorum: Quorum, deadlineMs: number, finish: Done): void {
+  /** Runs the request's operation, or else a step of a transaction, through the key's lead. */
+  propose(
+    request: AtomicRequest,
+    deadlineMs: number,
+    step: StepRun | undefined,
+    finish: (result: Voted | Unavailable) => void,
+  ): void {
     const done = (result: ConsensusResult): void =>
-      finish(this.resultOf(request, result), () =>
-        result.kind === 'failed' ? undefined : decodeState(result.reply.state),
-      );
-    new ConsensusRun(this.runEnv, { id: this.step.nextId(), request, quorum, deadlineMs, done }).begin();
+      finish(result.kind === 'failed' ? result : this.decode(request, result.reply, result.isReplay));
+    const quorum = this.quorumFor(request);
+    new ConsensusRun(this.runEnv, {
+      id: this.step.nextId(),
+      request,
+      quorum,
+      deadlineMs,
+      step,
+      done,
+    }).begin();
   }
 
-  private resultOf({ action }: AtomicRequest, result: ConsensusResult): AtomicResult {
-    if (result.kind === 'failed') return result;
+  private decode(request: AtomicRequest, reply: ProposeReply, isReplay: boolean): Voted | Unavailable {
     try {
-      return resultOfVerdict(result, action.kind, this.operations.ring.topology.generation);
+      return decodeVerdict(reply, isReplay, this.operations.ring.topology.generation);
     } catch (error) {
-      return this.unreadable(error, action.kind === 'get' ? undefined : 'unknown');
+      return this.unreadable(error, request);
     }
   }
 
-  private unreadable(error: unknown, outcome: Outcome | undefined): AtomicResult {
+  private resultOf(request: AtomicRequest, voted: Voted): AtomicResult {
+    try {
+      return resultOfVerdict(voted, request.action.kind);
+    } catch (error) {
+      return this.unreadable(error, request);
+    }
+  }
+
+  private unreadable(error: unknown, { action }: AtomicRequest): Unavailable {
     if (!(error instanceof DecodeError)) throw error;
     this.step.log('alarm', 'value_damaged', { error: error.message });
-    return failed({ code: 'internal', outcome });
+    return {
+      kind: 'failed',
+      failure: { code: 'internal', outcome: action.kind === 'get' ? undefined : 'unknown' },
+    };
   }
 
   private respond({ id }: AtomicRequest, result: AtomicResult): void {

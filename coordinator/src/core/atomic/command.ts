@@ -39,6 +39,11 @@ export function commandOf(
   };
 }
 
+/** Whether a command ends a transaction. Overload refuses none of these, because they free keys for other requests. */
+export function endsTransaction({ step }: Command): boolean {
+  return step !== undefined && step.kind !== 'prepare';
+}
+
 /** A retry that arrives at the end of the client's time can still be proposed until its timeout (rule 29). */
 function termsFor({ sequence, retryForMs }: RequestIdentity, timeoutMs: number): ReceiptTerms {
   const lifetimeMs = retryForMs === undefined ? undefined : Math.ceil(retryForMs + timeoutMs);

@@ -1,9 +1,11 @@
+import type { ProposeReply } from '@circlet/shared/protocol/coordinator-node/atomic.ts';
 import { positionOf, prefixOf } from '@circlet/shared/ring/position.ts';
-import type { Quorum } from '../client.ts';
+import type { Failure, Quorum } from '../client.ts';
 import type { ActiveRequests } from '../request/active-requests.ts';
+import type { Command } from '../rpc/operation.ts';
 import type { Operations } from '../rpc/operations.ts';
-import type { OperationSubject } from '../rpc/report.ts';
-import { commandOf } from './command.ts';
+import type { OperationSubject, StepLabel } from '../rpc/report.ts';
+import { commandOf, endsTransaction } from './command.ts';
 import { ConsensusOperation, type ConsensusResult } from './consensus.ts';
 import type { AtomicRequest } from './contract.ts';
 import type { KnownLeads } from './known-leads.ts';
@@ -15,6 +17,14 @@ export interface RunEnv {
   readonly requests: ActiveRequests;
   readonly lanes: Lanes;
   readonly knownLeads: KnownLeads;
+  /** Waits until the intent that has blocked a write is gone. */
+  waitForIntent(run: RunOptions, reply: ProposeReply, done: (failure: Failure | undefined) => void): void;
+}
+
+/** A step of a transaction, which brings its own command. */
+export interface StepRun {
+  readonly command: Command;
+  readonly label: StepLabel | undefined;
 }
 
 export interface RunOptions {
@@ -22,6 +32,7 @@ export interface RunOptions {
   readonly request: AtomicRequest;
   readonly quorum: Quorum;
   readonly deadlineMs: number;
+  readonly step: StepRun | undefined;
   readonly done: (result: ConsensusResult) => void;
 }
 
@@ -29,11 +40,11 @@ export interface RunOptions {
  * Gives one {@link ConsensusOperation} the lane and the memory that it needs, and takes them back.
  *
  *    queued --memory reserved--> running --all have voted, or it failed--> over
- *                                 ^   \--the row is larger than expected--> growing
- *                                 \--------------memory reserved------------/
+ *                                 ^   \--the row is larger than expected, or has an intent--> waiting
+ *                                 \------------------------memory reserved--------------------/
  */
 export class ConsensusRun {
-  private phase: 'queued' | 'running' | 'growing' | 'over' = 'queued';
+  private phase: 'queued' | 'running' | 'waiting' | 'over' = 'queued';
   private readonly env: RunEnv;
   private readonly options: RunOptions;
   private readonly operation: ConsensusOperation;
@@ -44,25 +55,26 @@ export class ConsensusRun {
   private release: (() => void) | undefined;
 
   constructor(env: RunEnv, options: RunOptions) {
-    const { id, request, quorum, deadlineMs } = options;
+    const { id, request, quorum, deadlineMs, step } = options;
     const { key, action } = request;
     const position = positionOf(key);
     this.env = env;
     this.options = options;
-    this.subject = { does: action.kind === 'get' ? 'read' : 'write', key, quorum };
+    this.subject = { does: action.kind === 'get' ? 'read' : 'write', key, quorum, step: step?.label };
     this.prefix = prefixOf(position);
-    const needsLane = action.kind !== 'get' && action.identity === undefined;
+    const needsLane = action.kind !== 'get' && action.identity === undefined && step === undefined;
     this.lane = needsLane ? env.lanes.take(this.prefix) : undefined;
     this.operation = new ConsensusOperation({
       id,
       key,
       position,
-      command: commandOf(request, this.lane ?? 0, id),
+      command: step?.command ?? commandOf(request, this.lane ?? 0, id),
       quorum,
       deadlineMs,
       knownLeads: env.knownLeads,
       tracedFor: request.isTraced === true ? request.id : undefined,
       onOversize: (bytes) => this.grow(bytes),
+      onBlocked: (reply) => this.waitForIntent(reply),
       done: (result) => this.answer(result),
     });
   }
@@ -72,22 +84,36 @@ export class ConsensusRun {
   }
 
   private grow(rowBytes: number): void {
-    this.phase = 'growing';
+    this.phase = 'waiting';
     this.env.operations.largeKeys.learn(this.subject.key, rowBytes);
     this.releaseMemory();
     this.reserve(rowBytes);
   }
 
+  /** The write keeps its lane and its number, so that an earlier proposal that arrives late still counts once. */
+  private waitForIntent(reply: ProposeReply): void {
+    this.phase = 'waiting';
+    this.releaseMemory();
+    this.env.waitForIntent(this.options, reply, (failure) => {
+      if (this.phase === 'over') return;
+      if (failure === undefined) this.begin();
+      else this.operation.giveUp(this.env.operations, failure);
+    });
+  }
+
   /** Every replica is sent the whole row, however small the operation. */
   private reserve(rowBytes: number | undefined): void {
-    const { request, deadlineMs } = this.options;
+    const { request, deadlineMs, step } = this.options;
     const own = bytesOf(request);
-    this.env.requests.reserve({
-      bytes: request.action.kind === 'put' ? Math.max(own, rowBytes ?? 0) : own + (rowBytes ?? 0),
-      deadlineMs,
-      start: (release) => this.onReserved(rowBytes, release),
-      refuse: () => this.operation.refuse(this.env.operations),
-    });
+    this.env.requests.reserve(
+      {
+        bytes: request.action.kind === 'put' ? Math.max(own, rowBytes ?? 0) : own + (rowBytes ?? 0),
+        deadlineMs,
+        start: (release) => this.onReserved(rowBytes, release),
+        refuse: () => this.operation.refuse(this.env.operations),
+      },
+      step !== undefined && endsTransaction(step.command),
+    );
   }
 
   private onReserved(rowBytes: number | undefined, release: () => void): void {

@@ -12,6 +12,7 @@ import { OwnerWait, replicasOf } from '../rpc/owner-wait.ts';
 import { needsBusyOwner } from '../write/backpressure.ts';
 import { nodeTimeoutMs } from '../write/node-timeout.ts';
 import { NO_PREFERENCES } from '../write/placement.ts';
+import { endsTransaction } from './command.ts';
 import { clockFor } from './expiry-clock.ts';
 import type { KnownLeads } from './known-leads.ts';
 import { Proposals } from './proposals.ts';
@@ -33,6 +34,8 @@ export interface ConsensusOptions {
   readonly tracedFor: number | undefined;
   /** Called when a row exceeds the allowance. The operation then waits for `resume` or `refuse`. */
   readonly onOversize: (bytes: number) => void;
+  /** Called when a transaction holds the key of a write. The operation then waits for `resume` or `giveUp`. */
+  readonly onBlocked: (reply: ProposeReply) => void;
   readonly done: (result: ConsensusResult) => void;
 }
 
@@ -80,8 +83,8 @@ export class ConsensusOperation implements Operation {
   private timesOutbid = 0;
   /** Set while the operation waits before it proposes again. */
   private isPaused = false;
-  /** Set from `onOversize` until `resume`. No proposal is sent meanwhile. */
-  private awaitsMemory = false;
+  /** Set from `onOversize` or `onBlocked` until `resume`. No proposal is sent meanwhile. */
+  private isSuspended = false;
   /** A lead has found a receipt that no proposal of this operation can have left. */
   private isReplay = false;
 
@@ -97,7 +100,7 @@ export class ConsensusOperation implements Operation {
     this.preferences = env.preferences(vnodeOf(this.options.position, env.ring.vnodes));
     this.quorum = quorumFor(this.options.quorum, env.ring.topology.replicas);
     this.wait.reset(env);
-    const isUntried = this.proposals.outcome === 'none';
+    const isUntried = this.proposals.outcome === 'none' && !endsTransaction(this.options.command);
     if (isUntried && needsBusyOwner(env, this.preferences.owners, this.quorum.w)) this.refuse(env);
     else this.propose(env);
   }
@@ -114,9 +117,9 @@ export class ConsensusOperation implements Operation {
     this.begin(env);
   }
 
-  /** Continues after `onOversize`, with memory reserved for the row. */
+  /** Continues after `onOversize` or `onBlocked`, with memory reserved for the row. */
   resume(env: OperationEnv): void {
-    this.awaitsMemory = false;
+    this.isSuspended = false;
     // Not at once: the memory may have come from an operation that ended with its epoch, before this one restarts.
     this.retryAfter(env, 0);
   }
@@ -126,11 +129,18 @@ export class ConsensusOperation implements Operation {
     this.fail(env, overloaded(this.outcome));
   }
 
+  /** Fails a blocked write. The failure says that it has no effect, which an unanswered proposal could contradict. */
+  giveUp(env: OperationEnv, failure: Failure): void {
+    if (this.outcome === 'none') this.fail(env, failure);
+    else this.failForQuorum(env, 'timeout');
+  }
+
   onReply(env: OperationEnv, node: string, requestId: number, reply: Reply): void {
     if (this.phase === 'over') return;
     // Never count a reply after the deadline: the repair of a corrupt row relies on that bound (rule 13).
     if (env.nowMs > this.options.deadlineMs) this.onTimer(env);
-    else if (reply.kind === 'proposeReply') this.onProposeReply(env, node, requestId, reply);
+    else if (reply.kind === 'proposeReply' || reply.kind === 'stepReply')
+      this.onProposeReply(env, node, requestId, reply);
     else if (reply.kind === 'voteReply') this.onVoteReply(env, node, requestId, reply);
     else if (reply.kind === 'oversize') this.onOversize(env, requestId, reply.bytes);
   }
@@ -216,7 +226,7 @@ export class ConsensusOperation implements Operation {
     const { command, deadlineMs } = this.options;
     this.votes = undefined;
     this.isPaused = false;
-    if (this.awaitsMemory || env.nowMs >= deadlineMs) {
+    if (this.isSuspended || env.nowMs >= deadlineMs) {
       env.wake(this, deadlineMs);
       return;
     }
@@ -240,7 +250,7 @@ export class ConsensusOperation implements Operation {
       key: command.key,
       command,
       atMs: clockFor(env.ring, command.atMs),
-      isRetry: command.isRetry || !this.proposals.isRefusalFinal,
+      isRetry: command.isRetry || (command.step === undefined && !this.proposals.isRefusalFinal),
       promised: promised?.bid,
       rival: this.rival,
       unavailable,
@@ -272,7 +282,7 @@ export class ConsensusOperation implements Operation {
     );
   }
 
-  /** A get deletes a value that has expired. */
+  /** A get deletes a value that has expired. The steps that end a transaction have that action too. */
   private get freesSpace(): boolean {
     const { action } = this.options.command;
     return action === 'delete' || action === 'get';
@@ -319,8 +329,8 @@ export class ConsensusOperation implements Operation {
   private onProposeReply(env: OperationEnv, node: string, requestId: number, reply: ProposeReply): void {
     const { verdict } = reply;
     const { isFirstToApply } = this.proposals;
-    if (this.proposals.settle(requestId, verdict === 'applied' || verdict === 'repeated') === undefined)
-      return;
+    const hasEffect = verdict === 'applied' || verdict === 'repeated' || verdict === 'committed';
+    if (this.proposals.settle(requestId, hasEffect) === undefined) return;
     if (verdict === 'applied') this.isReplay = false;
     else if (verdict === 'repeated') this.isReplay ||= isFirstToApply;
     this.proposals.abandonAll();
@@ -350,7 +360,7 @@ export class ConsensusOperation implements Operation {
   private onOversize(env: OperationEnv, requestId: number, bytes: number): void {
     if (this.votes?.has(requestId) !== true && this.proposals.settle(requestId, false) === undefined) return;
     this.proposals.abandonAll();
-    this.awaitsMemory = true;
+    this.isSuspended = true;
     this.propose(env);
     this.options.onOversize(bytes);
   }
@@ -404,6 +414,12 @@ export class ConsensusOperation implements Operation {
         this.propose(env, { lead: votes.lead, bid: votes.proposed.bid });
         return;
       }
+      if (votes.proposed.verdict === 'blocked' && this.options.command.step === undefined) {
+        this.isSuspended = true;
+        this.propose(env);
+        this.options.onBlocked(votes.proposed);
+        return;
+      }
       this.answer(env, votes);
     }
     if (votes.isSettled) this.end(env);
@@ -425,13 +441,17 @@ export class ConsensusOperation implements Operation {
   /** A refusal tells the client that the operation has no effect, which another attempt must not contradict. */
   private isFinal({ verdict, receipt }: ProposeReply): boolean {
     if (verdict === 'read' || receipt.length > 0) return true;
+    // Of a transaction's steps only the commit has an effect, and not once its intent is gone.
+    const { step } = this.options.command;
+    if (step !== undefined && (step.kind !== 'commit' || verdict === 'gone')) return true;
     // The writer's next request has replaced the receipt that would show whether this one was applied.
     if (verdict === 'sequence_passed') return this.proposals.outcome === 'none';
     return this.proposals.isRefusalFinal;
   }
 
   private get outcome(): Outcome | undefined {
-    return this.options.command.action === 'get' ? undefined : this.proposals.outcome;
+    const { action, step } = this.options.command;
+    return action === 'get' && step === undefined ? undefined : this.proposals.outcome;
   }
 
   private pause(): void {

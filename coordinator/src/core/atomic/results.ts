@@ -1,24 +1,43 @@
 import { decodeReceipt, RECEIPT_MS } from '@circlet/shared/atomic/receipts.ts';
 import { registerOf, type RegisterValue, valueOf } from '@circlet/shared/atomic/register.ts';
 import { revisionNumber } from '@circlet/shared/atomic/revision.ts';
+import type { KeyState } from '@circlet/shared/causality/key-state.ts';
 import { decodeState } from '@circlet/shared/causality/state-codec.ts';
 import { DecodeError } from '@circlet/shared/codec/bytes.ts';
 import type { Propose, ProposeReply } from '@circlet/shared/protocol/coordinator-node/atomic.ts';
+import type { Failure } from '../client.ts';
 import type { AtomicFailure, AtomicResult, AtomicValue } from './contract.ts';
 import { etagOfTag } from './etag.ts';
 
-/** Converts a lead's verdict, for which a majority has voted. Throws DecodeError if the value is corrupt. */
-export function resultOfVerdict(
-  { reply, isReplay }: { readonly reply: ProposeReply; readonly isReplay: boolean },
-  action: Propose['action'],
-  generation: string,
-): AtomicResult {
+/** A value that was chosen, and the state that it was taken from. */
+export interface RegisterRead {
+  readonly kind: 'chosen';
+  readonly value: RegisterValue;
+  readonly state: KeyState;
+}
+
+/** A lead's verdict for which a majority has voted, with the value after it. */
+export interface Voted extends RegisterRead {
+  readonly reply: ProposeReply;
+  readonly isReplay: boolean;
+}
+
+export interface Unavailable {
+  readonly kind: 'failed';
+  readonly failure: Failure;
+}
+
+/** Throws DecodeError if the value is corrupt. */
+export function decodeVerdict(reply: ProposeReply, isReplay: boolean, generation: string): Voted {
+  const state = decodeState(reply.state);
+  return { kind: 'chosen', value: valueOf(registerOf(state, generation)), state, reply, isReplay };
+}
+
+/** Converts the verdict on a write. Throws DecodeError if it makes no sense. */
+export function resultOfVerdict({ reply, value, isReplay }: Voted, action: Propose['action']): AtomicResult {
   const { verdict, detail } = reply;
-  const value = valueOf(registerOf(decodeState(reply.state), generation));
   const expiresAtMs = value.content?.expiresAtMs;
   switch (verdict) {
-    case 'read':
-      return resultOfRead(value);
     case 'applied':
     case 'repeated': {
       const { tag, revision, counter, existed } = decodeReceipt(reply.receipt);

@@ -1,7 +1,7 @@
 import type { ProposeReply, VoteReply } from '@circlet/shared/protocol/coordinator-node/atomic.ts';
 import type { FullKey } from '@circlet/shared/ring/key.ts';
 import type { PreferenceList } from '@circlet/shared/ring/preference-list.ts';
-import type { Operation, OperationEnv } from '../rpc/operation.ts';
+import type { Command, Operation, OperationEnv } from '../rpc/operation.ts';
 import { Placement, type PlacementEnv, type Target } from '../write/placement.ts';
 
 /** Returns the write replicas that can take a vote now. Fallbacks never do. */
@@ -39,17 +39,19 @@ export class Votes {
   private readonly operation: Operation;
   private readonly key: FullKey;
   private readonly deadlineMs: number;
+  private readonly isStep: true | undefined;
   private readonly requests: VoteRequest[] = [];
 
   constructor(
     operation: Operation,
-    { key, deadlineMs }: { readonly key: FullKey; readonly deadlineMs: number },
+    { command, deadlineMs }: { readonly command: Command; readonly deadlineMs: number },
     voters: Placement,
     lead: string,
     proposed: ProposeReply,
   ) {
     this.operation = operation;
-    this.key = key;
+    this.key = command.key;
+    this.isStep = command.step && true;
     this.deadlineMs = deadlineMs;
     this.voters = voters;
     this.lead = lead;
@@ -114,7 +116,7 @@ export class Votes {
   }
 
   private send(env: OperationEnv, node: string, voter: Target, state: Uint8Array, wantsState: boolean): void {
-    const request = { kind: 'vote' as const, key: this.key, wantsState, state };
+    const request = { kind: 'vote' as const, key: this.key, wantsState, state, isStep: this.isStep };
     this.requests.push({
       requestId: env.sendRequest(this.operation, node, request, this.deadlineMs),
       node,

@@ -145,7 +145,7 @@ export class Run<Request extends WriteRequest | TouchRequest = WriteRequest | To
 }
 
 /** Converts the failure of the read before a write. Nothing was sent, whereas `timeout` would imply an unknown outcome. */
-function unsent(failure: Failure): Failure {
+export function unsent(failure: Failure): Failure {
   if (failure.code === 'timeout') return { ...failure, code: 'quorum_unavailable', outcome: 'none' };
   return 'outcome' in failure || failure.code === 'stale_replicas'
     ? { ...failure, outcome: 'none' }

@@ -14,8 +14,8 @@ export function requestMessage(request: OutgoingRequest, id: number, deadlineMs:
     return { kind: 'merge', id, deadlineMs, key, hintSlots, singleAttempt, clearsSuspect, requires, state };
   }
   if (request.kind === 'vote') {
-    const { key, wantsState, state } = request;
-    return { kind: 'vote', id, deadlineMs, key, wantsState, state };
+    const { key, wantsState, state, isStep } = request;
+    return { kind: 'vote', id, deadlineMs, key, wantsState, state, isStep };
   }
   if (request.kind === 'propose') return proposeMessage(request, id, deadlineMs, to);
   if (isListRequest(request)) return { ...request, id, deadlineMs };
@@ -45,9 +45,10 @@ function proposeMessage(
   to: Peer,
 ): Message {
   const { command } = request;
-  const { action, ttlIf } = command;
+  const { action, ttlIf, step } = command;
+  const kind = action === 'touch' || ttlIf !== undefined ? 'proposeTtl' : 'propose';
   return {
-    kind: action === 'touch' || ttlIf !== undefined ? 'proposeTtl' : 'propose',
+    kind: step === undefined ? kind : 'proposeStep',
     id,
     deadlineMs,
     key: request.key,
@@ -71,5 +72,7 @@ function proposeMessage(
     ttlIf,
     terms: command.terms,
     ifRevision: command.ifRevision,
+    step,
+    turn: command.turn,
   } as Message;
 }

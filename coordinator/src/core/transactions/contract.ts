@@ -52,7 +52,7 @@ export interface SnapshotRequest extends RequestBase {
 }
 
 interface ResponseBase {
-  /** As for one key. Those of steps have `step`. The steps after the response are neither reported nor traced. */
+  /** As for one key. Those of steps have `step`. Applies and drops are neither reported nor traced. */
   readonly reports?: readonly OperationReport[] | undefined;
   /** In order. The request was waiting before and between them. A snapshot has some only if it had to hold its keys. */
   readonly attempts: readonly AttemptReport[];

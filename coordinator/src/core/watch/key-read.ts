@@ -1,4 +1,3 @@
-import { registerOf, valueOf } from '@circlet/shared/atomic/register.ts';
 import { revisionNumber } from '@circlet/shared/atomic/revision.ts';
 import { hasExpired } from '@circlet/shared/causality/expiry.ts';
 import type { KeyState } from '@circlet/shared/causality/key-state.ts';
@@ -8,6 +7,7 @@ import { latin1 } from '@circlet/shared/codec/bytes.ts';
 import type { SipKey } from '@circlet/shared/hash/siphash.ts';
 import type { FullKey } from '@circlet/shared/ring/key.ts';
 import type { AtomicValue } from '../atomic/contract.ts';
+import type { RegisterRead } from '../atomic/results.ts';
 import type { ReadResult } from '../client.ts';
 import type { WatchChange } from './contract.ts';
 
@@ -44,10 +44,9 @@ export function atomicKeyReadOf(
   digestKey: SipKey,
   key: FullKey,
   value: (AtomicValue & { readonly atMs: number }) | undefined,
-  state: KeyState,
-  generation: string,
+  { state, value: register }: RegisterRead,
 ): KeyRead {
-  const revision = value?.revision ?? revisionNumber(valueOf(registerOf(state, generation)).revision);
+  const revision = revisionNumber(register.revision);
   const result: WatchChange['result'] =
     value === undefined
       ? { kind: 'absent', revision: revision === 0n ? undefined : revision }

@@ -71,12 +71,10 @@ export class QuorumReads implements Reads {
     const id = -step.nextId();
     if (isAtomicKey(key)) {
       const request = { id, key, action: { kind: 'get' as const }, atMs, timeoutMs: TIMEOUT_MS };
-      this.atomicExecutor.get(request, (result, state) => {
+      this.atomicExecutor.get(request, (result, read) => {
         requests.close(id);
         const value = result.kind === 'found' ? { ...result, atMs } : undefined;
-        const { generation } = operations.ring.topology;
-        if (state === undefined) done(undefined);
-        else done(atomicKeyReadOf(operations.digestKey, key, value, state, generation));
+        done(read && atomicKeyReadOf(operations.digestKey, key, value, read));
       });
       return;
     }

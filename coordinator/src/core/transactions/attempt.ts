@@ -1,0 +1,193 @@
+import { must } from '@circlet/shared/assert.ts';
+import type { RegisterValue } from '@circlet/shared/atomic/register.ts';
+import { type Revision, revisionNumber } from '@circlet/shared/atomic/revision.ts';
+import type {
+  OperationRefusal,
+  TransactionStep,
+  Turn,
+} from '@circlet/shared/protocol/coordinator-node/transaction-step.ts';
+import type { FullKey } from '@circlet/shared/ring/key.ts';
+import { type Commit, COMMIT_ENTRY_BYTES, type Intent } from '@circlet/shared/transaction/intent.ts';
+import type { Unavailable, Voted } from '../atomic/results.ts';
+import { primaryOf, type TransactionOperation, type TransactionResult } from './contract.ts';
+import type { TransactionEnv } from './env.ts';
+import type { Flow } from './flows.ts';
+import type { Caller, StepOptions, Writer } from './registers.ts';
+import { countingIn, refusalOf, refused, resultAtPrimary, uncommitted } from './results.ts';
+import type { Held } from './settler.ts';
+
+export interface AttemptOptions {
+  readonly caller: Caller;
+  readonly operations: readonly TransactionOperation[];
+  readonly writer: Writer;
+  readonly trace: string;
+  /** How many attempts the request has made before. */
+  readonly number: number;
+  readonly patienceMs: number;
+  readonly turn: Turn | undefined;
+}
+
+/** What has kept an operation from its key: an intent, or else another request's turn. */
+export interface Obstacle {
+  readonly operation: number;
+  readonly key: FullKey;
+  readonly intent: Intent | undefined;
+  readonly ageMs: number;
+}
+
+/** After `blocked` and `aborted` nothing has changed, and the request can try again. */
+export type AttemptResult = TransactionResult | 'blocked' | 'aborted';
+
+/**
+ * One try at a two-phase commit (rule 48).
+ *
+ *    decide     prepare the primary --> prepare the others --> commit on the primary
+ *    cleanUp    apply the others --> apply the primary; or drop all
+ */
+export class Attempt {
+  readonly obstacles: Obstacle[] = [];
+  /** What the prepared keys hold, by the position of their operation. Each value has this attempt's intent. */
+  readonly values: RegisterValue[] = [];
+  private readonly env: TransactionEnv;
+  private readonly options: AttemptOptions;
+  private readonly primary: number;
+  private readonly serial: number;
+  /** While it is `open`, no commit has been sent. */
+  private decision: 'open' | 'aborted' | 'unknown' | Commit = 'open';
+
+  constructor(env: TransactionEnv, options: AttemptOptions) {
+    this.env = env;
+    this.options = options;
+    this.primary = primaryOf(options.operations);
+    this.serial = env.step.nextId();
+  }
+
+  *decide(): Flow<AttemptResult> {
+    const { primary } = this;
+    const { operations } = this.options;
+    const first = yield* this.prepare(primary, undefined);
+    if (first.kind === 'failed') return uncommitted(first, primary);
+    if (first.reply.verdict === 'blocked') return 'blocked';
+    if (first.reply.verdict !== 'prepared') return resultAtPrimary(first, operations, undefined);
+
+    const others = [...operations.keys()].filter((i) => i !== primary);
+    const rest = yield* this.env.flows.all(others.map((i) => this.prepare(i, this.id)));
+    const prepares = rest.toSpliced(primary, 0, first);
+    for (const [i, prepare] of prepares.entries()) {
+      const refusal = prepare.kind === 'failed' ? undefined : refusalOf(prepare, operations, i);
+      if (refusal !== undefined) return yield* this.abort(refusal);
+    }
+    for (const [i, prepare] of prepares.entries())
+      if (prepare.kind === 'failed') return uncommitted(prepare, i);
+    if (this.obstacles.length > 0) return 'blocked';
+    return yield* this.isOnlyChecks ? this.abort(undefined) : this.commit();
+  }
+
+  /**
+   * Ends the attempt's intents. What it cannot reach is left to blocked requests and the sweep. `turn` is set if another
+   * attempt follows.
+   */
+  *cleanUp(turn: Turn | undefined, onApplied?: (key: FullKey) => void): Flow<unknown> {
+    const { decision } = this;
+    const { settler } = this.env;
+    const intent = this.values[this.primary]?.intent;
+    if (intent === undefined) return undefined;
+    // Only this attempt could send a commit, so it need not ask the primary.
+    if (decision === 'open') return yield* settler.drop(this.held, turn);
+    if (decision === 'aborted') return yield* settler.drop(this.heldBesidesPrimary, turn);
+    if (decision === 'unknown') return yield* settler.settle(intent, this.held);
+    return yield* settler.apply(intent, decision, onApplied);
+  }
+
+  private *prepare(index: number, id: string | undefined): Flow<Voted | Unavailable> {
+    const { operations, patienceMs, trace, turn } = this.options;
+    const { key, action } = this.operationAt(index);
+    const toCommit = index === this.primary ? operations : [];
+    const step = {
+      kind: 'prepare' as const,
+      primary: this.operationAt(this.primary).key,
+      id,
+      attempt: this.serial,
+      index,
+      patienceMs,
+      trace,
+      listBytes: toCommit.reduce((sum, each) => sum + each.key.length + COMMIT_ENTRY_BYTES, 0),
+      counters: countingIn(toCommit).length,
+    };
+    const result = yield* this.run(index, step, { action, turn });
+    if (result.kind === 'failed') return result;
+    const { reply, value } = result;
+    if (reply.verdict === 'prepared') this.values[index] = value;
+    if (reply.verdict === 'blocked')
+      this.obstacles.push({ operation: index, key, intent: value.intent, ageMs: reply.detail });
+    return result;
+  }
+
+  private *commit(): Flow<AttemptResult> {
+    const { id, primary } = this;
+    const writes = this.values.flatMap(({ intent }) => intent?.write ?? []);
+    const commit = {
+      revision: writes.map(({ revision }) => revision).reduce(higher),
+      others: this.heldBesidesPrimary,
+    };
+    const counters = writes.flatMap(({ counter }) => counter ?? []);
+    this.decision = 'unknown';
+    const result = yield* this.run(primary, { kind: 'commit', id, commit, counters });
+    if (result.kind === 'failed') return { ...result, operation: primary };
+    if (result.reply.verdict === 'committed') this.decision = commit;
+    if (result.reply.verdict !== 'gone') return resultAtPrimary(result, this.options.operations, id);
+    this.decision = 'aborted';
+    return 'aborted';
+  }
+
+  /**
+   * Ends an attempt that writes nothing. What its prepares have found stands only if the primary is still pending. For
+   * checks, that shows that all keys were held at once. For a refusal, it shows that no earlier try of the same request
+   * has committed meanwhile and caused it (rule 53).
+   */
+  private *abort(refusal: OperationRefusal | undefined): Flow<AttemptResult> {
+    const result = yield* this.run(this.primary, {
+      kind: 'abort',
+      id: this.id,
+      refusal: this.isOnlyChecks ? undefined : refusal,
+    });
+    if (result.kind === 'failed') return uncommitted(result, this.primary);
+    this.decision = 'aborted';
+    if (result.reply.verdict !== 'aborted') return 'aborted';
+    if (refusal !== undefined) return refused(refusal, result);
+    const counters = this.options.operations.map(() => undefined);
+    return { kind: 'committed', etag: undefined, revision: undefined, counters, isReplay: false };
+  }
+
+  private run(operation: number, step: TransactionStep, more?: StepOptions): Flow<Voted | Unavailable> {
+    const { caller, writer, number } = this.options;
+    const label = { name: step.kind, attempt: number, operation };
+    return this.env.registers.run(caller, this.operationAt(operation).key, step, { ...more, writer, label });
+  }
+
+  private get id(): string {
+    return must(this.values[this.primary]?.intent, 'the primary is prepared first').mark;
+  }
+
+  private get held(): readonly Held[] {
+    return this.values.flatMap(({ intent }, i) =>
+      intent === undefined ? [] : { key: this.operationAt(i).key, mark: intent.mark },
+    );
+  }
+
+  private get heldBesidesPrimary(): readonly Held[] {
+    return this.held.filter(({ mark }) => mark !== this.id);
+  }
+
+  private get isOnlyChecks(): boolean {
+    return this.operationAt(this.primary).action.kind === 'check';
+  }
+
+  private operationAt(index: number): TransactionOperation {
+    return must(this.options.operations[index], 'a step belongs to an operation');
+  }
+}
+
+function higher(a: Revision, b: Revision): Revision {
+  return revisionNumber(a) > revisionNumber(b) ? a : b;
+}

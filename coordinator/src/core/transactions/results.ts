@@ -1,0 +1,100 @@
+import { decodePatch } from '@circlet/shared/atomic/patch-codec.ts';
+import { decodeReceipt, RECEIPT_MS } from '@circlet/shared/atomic/receipts.ts';
+import { revisionNumber } from '@circlet/shared/atomic/revision.ts';
+import type { OperationRefusal } from '@circlet/shared/protocol/coordinator-node/transaction-step.ts';
+import { counterAt, refusalIn } from '@circlet/shared/transaction/receipt.ts';
+import { etagOfTag } from '../atomic/etag.ts';
+import { liveValue, type Unavailable, type Voted } from '../atomic/results.ts';
+import { isHeld, phaseOf } from '../locks/ownership.ts';
+import { unsent } from '../request/run.ts';
+import {
+  primaryOf,
+  type TransactionFailed,
+  type TransactionFailure,
+  type TransactionOperation,
+  type TransactionResult,
+} from './contract.ts';
+
+/** Returns the positions of the operations that have an increment. */
+export function countingIn(operations: readonly TransactionOperation[]): readonly number[] {
+  return operations.flatMap(({ action }, i) =>
+    action.kind === 'patch' && decodePatch(action.patch).some(({ op }) => op === 'increment') ? [i] : [],
+  );
+}
+
+/**
+ * Converts a verdict of the primary that ends the request. `id` is that of the present attempt. A first response and a
+ * repeated one both come from the receipt, so they cannot differ.
+ */
+export function resultAtPrimary(
+  voted: Voted,
+  operations: readonly TransactionOperation[],
+  id: string | undefined,
+): TransactionResult {
+  const { verdict, detail } = voted.reply;
+  const operation = primaryOf(operations);
+  if (verdict === 'sequence_passed' || verdict === 'idempotency_mismatch')
+    return { kind: 'failed', failure: { code: verdict }, operation };
+  if (verdict === 'history_full')
+    return { kind: 'failed', failure: { code: verdict, retryAfterMs: detail || RECEIPT_MS }, operation };
+  const unrecorded = voted.reply.receipt.length === 0 ? refusalOf(voted, operations, operation) : undefined;
+  if (unrecorded !== undefined) return refused(unrecorded, voted);
+
+  const receipt = decodeReceipt(voted.reply.receipt);
+  const refusal = refusalIn(receipt);
+  if (refusal !== undefined) return refused(refusal, voted);
+  const counting = countingIn(operations);
+  return {
+    kind: 'committed',
+    etag: etagOfTag(receipt.tag),
+    revision: revisionNumber(receipt.revision),
+    counters: operations.map((_, i) =>
+      counting.includes(i) ? counterAt(voted.value.receipts, receipt, counting.indexOf(i)) : undefined,
+    ),
+    isReplay: receipt.tag !== id,
+  };
+}
+
+/** Returns why the prepare of the operation at `index` refuses the transaction, if it does. */
+export function refusalOf(
+  { reply, value }: Voted,
+  operations: readonly TransactionOperation[],
+  index: number,
+): OperationRefusal | undefined {
+  const { verdict, detail } = reply;
+  const tag = value.content && value.tag;
+  if (
+    verdict === 'precondition_failed' ||
+    verdict === 'wrong_type' ||
+    verdict === 'out_of_range' ||
+    verdict === 'value_too_large'
+  )
+    return { index, verdict, detail, tag };
+  // Nodes know nothing of tokens. The intent keeps the lock as it is, so the coordinator can test it just as well.
+  const action = operations[index]?.action;
+  if (verdict !== 'prepared' || action?.kind !== 'check' || action.lockToken === undefined) return undefined;
+  const live = liveValue(value);
+  const lock = live && phaseOf(live, 0);
+  const hasToken = lock !== undefined && isHeld(lock) && lock.token === `${action.lockToken}`;
+  return hasToken ? undefined : { index, verdict: 'precondition_failed', detail: 0, tag };
+}
+
+export function refused(refusal: OperationRefusal, atPrimary: Voted): TransactionFailed {
+  const result = { kind: 'failed' as const, failure: failureOf(refusal), operation: refusal.index };
+  return atPrimary.reply.receipt.length === 0 ? result : { ...result, isFinal: true };
+}
+
+function failureOf({ verdict: code, detail, tag }: OperationRefusal): TransactionFailure {
+  if (code === 'precondition_failed') return { code, etag: tag === undefined ? undefined : etagOfTag(tag) };
+  return code === 'value_too_large' ? { code, bytes: detail } : { code, index: detail };
+}
+
+/** Converts a failure before the commit. Whatever became of that step, the transaction has no effect. */
+export function uncommitted({ failure }: Unavailable, operation?: number): TransactionFailed {
+  return { kind: 'failed', failure: unsent(failure), operation };
+}
+
+/** A read has no outcome, even if it has failed in a step that writes. */
+export function withoutOutcome<F extends TransactionFailure>(failure: F): F {
+  return 'outcome' in failure ? { ...failure, outcome: undefined } : failure;
+}
