@@ -22,7 +22,14 @@ const SCRIPTED_LOCKS = [
   'lock kills a command and its children that ignore SIGTERM when the lease is not renewed',
 ];
 
+const BACKUP_ADVICE: Exception = {
+  title: 'backup prints the detail of a refusal',
+  runs: ['clients'],
+  why: 'The text for people advises only options that `circlet dev` lacks. The problem code is unchanged.',
+};
+
 const OF_V020: readonly Exception[] = [
+  BACKUP_ADVICE,
   {
     title: 'the change ["explode","n4"] is a one-line usage error',
     runs: ['clients'],
@@ -54,6 +61,7 @@ const OF_V020: readonly Exception[] = [
 export const EXCEPTIONS: Readonly<Record<string, readonly Exception[]>> = {
   [RELEASE.v020]: OF_V020,
   [RELEASE.v030]: [
+    BACKUP_ADVICE,
     {
       title: 'circlet dev refuses two data directories',
       runs: ['clients'],

@@ -157,7 +157,7 @@ describe('backup', () => {
     const result = await run('storage-0');
     expect(result.code).toBe(EXIT.failure);
     expect(result.stderr).toMatch(
-      /^circlet: cannot back up: backup_refused \(409\): storage-0 has no backup directory: start it with --backup-dir or --backup-url, or on Kubernetes add a backup component\. \[trace \w{32}\]\n$/,
+      /^circlet: cannot back up: backup_refused \(409\): storage-0 has no backup directory: start it with --backup-dir or --backup-url, or on Kubernetes add a backup component\. "circlet dev" makes no backups: .*"circlet export --all"\. \[trace \w{32}\]\n$/,
     );
   });
 

@@ -89,7 +89,7 @@ export class BackupHandler {
     if (member.state === 'refilling')
       return 'is refilling and does not have all its data yet: retry when it is active';
     if (this.stateOf(name).status === 'off')
-      return 'has no backup directory: start it with --backup-dir or --backup-url, or on Kubernetes add a backup component';
+      return 'has no backup directory: start it with --backup-dir or --backup-url, or on Kubernetes add a backup component. "circlet dev" makes no backups: save its data with "circlet export --all"';
     return undefined;
   }
 
