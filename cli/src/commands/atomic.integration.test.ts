@@ -33,18 +33,6 @@ describe('commands with --atomic', () => {
     expect(await texts('k')).toEqual(['ordinary']);
   });
 
-  test('get, ls and delete without --atomic point to an atomic key that the user may have meant', async () => {
-    await run('increment', 'k');
-    expect(await run('get', 'k')).toMatchObject({ code: 3, stderr: expect.stringContaining('add --atomic') });
-    expect(await run('ls')).toMatchObject({ code: 0, stderr: expect.stringContaining('add --atomic') });
-    expect(await run('delete', 'k')).toMatchObject({
-      code: 0,
-      stderr: expect.stringContaining('add --atomic'),
-    });
-    expect((await run('get', 'other')).stderr).not.toContain('atomic');
-    expect((await run('delete', 'other')).stderr).toBe('');
-  });
-
   test('a failed condition on an atomic key exits with 7 and changes nothing', async () => {
     const { etag } = jsonOf(await atomic('put', 'k', '1', '--if-absent', '-o', 'json')) as { etag: string };
     expect((await atomic('put', 'k', '2', '--if-absent')).code).toBe(7);

@@ -12,6 +12,7 @@ import { shellWord } from '../output/shell.ts';
 import { onFirstSignal, warnOnSignal } from '../support/signals.ts';
 import { isInterruption, withRetry } from '../support/with-retry.ts';
 import { say, sayError, sayWarning, writeData, writeJson } from '../output/terminal.ts';
+import { mentionOtherKeys } from '../support/other-kind.ts';
 import { exitFor } from '../support/pages.ts';
 
 /** `circlet delete BUCKET --prefix P` and `--all`. It lists twice, to count and to delete, and holds one page at a time. */
@@ -59,7 +60,10 @@ class BulkDelete {
       await this.#delete();
     }
     const exit = await this.#report();
-    if (exit === EXIT.ok && this.#options.atomic !== true) await this.#warnOfAtomicKeys();
+    if (exit !== EXIT.ok) return exit;
+    if (this.#options.atomic === true)
+      await mentionOtherKeys(this.#client, this.#bucket, this.#options, 'delete');
+    else await this.#warnOfAtomicKeys();
     return exit;
   }
 

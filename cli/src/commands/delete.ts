@@ -2,7 +2,7 @@ import type { WriteResult } from '@circlet/client/index.ts';
 import type { Command } from 'commander';
 import { EXIT, type ExitCode } from '../output/exit-codes.ts';
 import { explaining, usageFailure } from '../output/failure.ts';
-import { hintAtAtomicKey } from '../support/atomic-hints.ts';
+import { mentionOtherKey } from '../support/other-kind.ts';
 import { addAtomicOption } from '../support/atomic-option.ts';
 import { sendWrite } from '../support/send-write.ts';
 import {
@@ -119,6 +119,8 @@ async function removeAtomic(bucket: string, key: string, options: Options): Prom
     },
   );
   await report(bucket, key, deleted, idempotencyKey, options);
+  // An ETag comes from an atomic key, so the user meant that one.
+  if (ifMatch === undefined) await mentionOtherKey(client, bucket, key, options, 'delete');
   return EXIT.ok;
 }
 
@@ -143,6 +145,6 @@ async function remove(bucket: string, key: string, options: Options): Promise<Ex
   const deleted = await explaining(`delete ${name}`, withRetry(attempt, options.retryFor), repeatHint);
   await report(bucket, key, deleted, idempotency.idempotencyKey, options);
   // A context comes from an ordinary key, so the user meant that one.
-  if (options.context === undefined) await hintAtAtomicKey(client, bucket, key, options, 'delete');
+  if (options.context === undefined) await mentionOtherKey(client, bucket, key, options, 'delete');
   return EXIT.ok;
 }

@@ -8,6 +8,7 @@ import {
   explainRequest,
 } from '../support/explained.ts';
 import { type AtomicOption, addAtomicOption } from '../support/atomic-option.ts';
+import { mentionOtherKey } from '../support/other-kind.ts';
 import { explaining } from '../output/failure.ts';
 import { plural, printable } from '../output/human.ts';
 import {
@@ -77,7 +78,9 @@ async function run(
   );
   if (options.o === 'json') await writeJson({ bucket, key, ...explained });
   else await writeData(formatExplanation(explained.explanation));
-  return exitOf(explained);
+  const code = exitOf(explained);
+  if (code === EXIT.notFound) await mentionOtherKey(client, bucket, key, options, 'read');
+  return code;
 }
 
 function exitOf({ status, code }: Explained): ExitCode {

@@ -1,6 +1,6 @@
 import type { ReadResult } from '@circlet/client/index.ts';
 import type { Command } from 'commander';
-import { hintAtAtomicKey } from '../support/atomic-hints.ts';
+import { mentionOtherKey } from '../support/other-kind.ts';
 import { type AtomicOption, addAtomicOption } from '../support/atomic-option.ts';
 import { bufferOf, onlyValue } from '../support/client-results.ts';
 import { EXIT, type ExitCode } from '../output/exit-codes.ts';
@@ -63,7 +63,7 @@ async function get(bucket: string, key: string, options: Options): Promise<ExitC
   if (options.output !== undefined && only !== undefined) await writeOutputFile(options.output, only.value);
   if (options.o === 'json') await writeJson(documentOf(bucket, key, result));
   const code = await printResult(bucket, key, result, options);
-  if (code === EXIT.notFound) await hintAtAtomicKey(client, bucket, key, options, 'read');
+  if (code === EXIT.notFound) await mentionOtherKey(client, bucket, key, options, 'read');
   return code;
 }
 

@@ -1,9 +1,9 @@
-import type { KeyPage } from '@circlet/client/index.ts';
+import type { KeyPage, RawClient } from '@circlet/client/index.ts';
 import type { Command } from 'commander';
 import { EXIT, type ExitCode } from '../output/exit-codes.ts';
 import { Failure, usageFailure } from '../output/failure.ts';
 import { plural, printable } from '../output/human.ts';
-import { hintAtAtomicKeys } from '../support/atomic-hints.ts';
+import { mentionOtherKeys } from '../support/other-kind.ts';
 import { addAtomicOption } from '../support/atomic-option.ts';
 import { clientFrom, wholeNumber } from '../support/settings.ts';
 import { sayError, stdoutIsTerminal, writeData, writeJson } from '../output/terminal.ts';
@@ -39,16 +39,20 @@ export function addLs(program: Command): void {
   addPagesOptions(command);
   command.action(async (bucket: string) => {
     const options = command.optsWithGlobals<Options>();
-    process.exitCode = await (options.o === 'json' ? listAsJson : list)(checkedBucket(bucket), options);
+    checkedBucket(bucket);
+    const client = clientFrom(options);
+    const code = await (options.o === 'json' ? listAsJson : list)(client, bucket, options);
+    process.exitCode = code;
+    if (code !== EXIT.unavailable) await mentionOtherKeys(client, bucket, options, 'list');
   });
 }
 
-async function listAsJson(bucket: string, options: Options): Promise<ExitCode> {
+async function listAsJson(client: RawClient, bucket: string, options: Options): Promise<ExitCode> {
   if (options.null) throw usageFailure('--null and -o json exclude each other. Give one.');
   const keys: string[] = [];
   const prefixes: string[] = [];
   let degraded: true | undefined;
-  const missing = await eachPage(clientFrom(options), bucket, options, false, async (page) => {
+  const missing = await eachPage(client, bucket, options, false, async (page) => {
     degraded ??= page.degraded;
     keys.push(...page.keys);
     prefixes.push(...page.prefixes);
@@ -72,11 +76,10 @@ function keysAndFolders({ keys, prefixes }: KeyPage, { reverse }: Options): read
 /** Many programs also treat a carriage return as the end of a line. */
 const LINE_BREAK = /[\n\r]/;
 
-async function list(bucket: string, options: Options): Promise<ExitCode> {
+async function list(client: RawClient, bucket: string, options: Options): Promise<ExitCode> {
   const end = options.null ? '\0' : '\n';
   let printed = 0;
   let leftOut = 0;
-  const client = clientFrom(options);
   const missing = await eachPage(client, bucket, options, false, async (page) => {
     const keys = keysAndFolders(page, options);
     const texts = stdoutIsTerminal() ? keys.map(printable) : keys;
@@ -89,7 +92,6 @@ async function list(bucket: string, options: Options): Promise<ExitCode> {
     throw new Failure(`the listing stopped after ${plural(printed, 'key')}: ${error.message}`, error.exit);
   });
   const code = exitFor(missing);
-  if (code === EXIT.ok && printed + leftOut === 0) await hintAtAtomicKeys(client, bucket, options);
   if (leftOut === 0) return code;
   sayError(
     `the listing leaves out ${plural(leftOut, 'key')} with a line break. Use --null (-0) or -o json to list all keys.`,

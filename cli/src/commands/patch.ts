@@ -5,7 +5,7 @@ import { isObject } from '@circlet/client/shape.ts';
 import { type Command, InvalidArgumentError } from 'commander';
 import { noteExpiry } from '../output/expiry.ts';
 import { usageFailure } from '../output/failure.ts';
-import { sayWarning } from '../output/terminal.ts';
+import { say, sayWarning, stderrIsTerminal } from '../output/terminal.ts';
 import { printCounter, printWriteResult } from '../output/write-result.ts';
 import {
   addIdempotencyOptions,
@@ -15,6 +15,7 @@ import {
 } from '../support/idempotency-options.ts';
 import { argumentOrFile } from '../support/input.ts';
 import { checkedName } from '../support/name-checks.ts';
+import { hasOtherKey } from '../support/other-kind.ts';
 import { sendWrite } from '../support/send-write.ts';
 import { addRetryOption, clientFrom, type GlobalOptions, parseEtag, parseTtl } from '../support/settings.ts';
 
@@ -113,6 +114,9 @@ async function patch(
   if (options.o === 'json') return await printWriteResult(bucket, key, result, idempotencyKey);
   if (result.counter !== undefined) await printCounter(result.counter);
   noteExpiry(result);
+  // A script that counts in a loop should not pay for a second request.
+  if (stderrIsTerminal() && (await hasOtherKey(client, bucket, key, { atomic: true })))
+    say(`A separate ordinary key has this name. The ${verb} changed only the atomic one.`);
 }
 
 function parseInteger(text: string): number {

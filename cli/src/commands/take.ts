@@ -3,9 +3,9 @@ import { CircletError, type ReadResult } from '@circlet/client/index.ts';
 import type { Command } from 'commander';
 import { EXIT, type ExitCode } from '../output/exit-codes.ts';
 import { explaining, Failure } from '../output/failure.ts';
-import { sayError, writeJson } from '../output/terminal.ts';
+import { say, sayError, writeJson } from '../output/terminal.ts';
 import { rethrowAfterWrite } from '../output/write-result.ts';
-import { hintAtOrdinaryKey } from '../support/atomic-hints.ts';
+import { hasOtherKey } from '../support/other-kind.ts';
 import { checkedName } from '../support/name-checks.ts';
 import { sendWrite } from '../support/send-write.ts';
 import { addRetryOption, clientFrom, type GlobalOptions } from '../support/settings.ts';
@@ -52,7 +52,10 @@ async function take(bucket: string, key: string, options: Options): Promise<Exit
     if (read.siblings.length === 0) {
       await print(read);
       sayError(`${name} not found among the atomic keys.`);
-      await hintAtOrdinaryKey(client, bucket, key);
+      if (await hasOtherKey(client, bucket, key, { atomic: true }))
+        say(
+          'A separate ordinary key has this name. Only atomic keys can be taken: use get and delete for that one.',
+        );
       return EXIT.notFound;
     }
     if (read.etag === undefined)

@@ -4,7 +4,7 @@ import { noteExpiry } from '../output/expiry.ts';
 import { explaining, usageFailure } from '../output/failure.ts';
 import { sayError, writeJson } from '../output/terminal.ts';
 import { rethrowAfterWrite } from '../output/write-result.ts';
-import { hintAtAtomicKey } from '../support/atomic-hints.ts';
+import { mentionOtherKey } from '../support/other-kind.ts';
 import { type AtomicOption, addAtomicOption } from '../support/atomic-option.ts';
 import { checkedName } from '../support/name-checks.ts';
 import {
@@ -66,6 +66,6 @@ async function touch(bucket: string, key: string, options: Options): Promise<Exi
   } else if (touched !== undefined) noteExpiry(touched);
   if (touched !== undefined) return EXIT.ok;
   sayError(`${name} not found.`);
-  await hintAtAtomicKey(client, bucket, key, options, 'touch');
+  await mentionOtherKey(client, bucket, key, options, 'touch');
   return EXIT.notFound;
 }

@@ -17,6 +17,7 @@ import {
 import { type AtomicOption, addAtomicOption } from '../support/atomic-option.ts';
 import { bufferOf, onlyValue } from '../support/client-results.ts';
 import { checkedBucket, checkedName } from '../support/name-checks.ts';
+import { mentionOtherKey, mentionOtherKeys } from '../support/other-kind.ts';
 import { addRetryOption, type GlobalOptions, tokenFrom, URL_DEFAULT } from '../support/settings.ts';
 import { withRetry } from '../support/with-retry.ts';
 import { documentOf } from './get.ts';
@@ -70,7 +71,11 @@ async function watch(bucket: string, key: string | undefined, options: Options):
     token,
     retry: false,
   });
-  using printer = statusPrinter(options);
+  const mentionOtherKind = (): Promise<void> =>
+    key === undefined
+      ? mentionOtherKeys(raw, bucket, options, 'watch')
+      : mentionOtherKey(raw, bucket, key, options, 'watch');
+  using printer = statusPrinter(options, () => void mentionOtherKind());
   using pipe = watchForClosedPipe();
   const range = {
     ...(key === undefined ? { prefix } : { key }),
@@ -106,7 +111,7 @@ interface StatusPrinter extends Disposable {
 }
 
 /** Marks the end of the present values, and says once when the watch loses or regains touch. */
-function statusPrinter({ o }: Options): StatusPrinter {
+function statusPrinter({ o, atomic }: Options, onSynced: () => void): StatusPrinter {
   let wasEverSynced = false;
   let hasWarned = false;
   let lagTimer: NodeJS.Timeout | undefined;
@@ -125,7 +130,9 @@ function statusPrinter({ o }: Options): StatusPrinter {
       wasEverSynced = true;
       stopTimer();
       if (o === 'json') void writeData(jsonLine({ event: 'synced' }));
-      else if (stderrIsTerminal()) say('Waiting for changes. Ctrl-C ends the watch.');
+      else if (stderrIsTerminal())
+        say(`Waiting for changes of ${atomic === true ? 'atomic' : 'ordinary'} keys. Ctrl-C ends the watch.`);
+      onSynced();
     }
     if (error !== undefined) warn(`the watch is reconnecting: ${reasonOf(error)}.`);
     else if (!current) lagTimer ??= setTimeout(onLag, wasEverSynced ? LAG_MS_MAX : START_MS_MAX);
