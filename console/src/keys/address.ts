@@ -6,6 +6,8 @@ export interface KeySpace {
   readonly atomic: boolean;
 }
 
+export const kindOf = ({ atomic }: KeySpace): string => (atomic ? 'atomic' : 'ordinary');
+
 export interface KeyName extends KeySpace {
   readonly key: string;
 }
@@ -20,7 +22,7 @@ export interface KeysAddress extends KeyName {
   readonly contains: string;
   /** A search lists only the keys that have siblings. */
   readonly siblings: boolean;
-  /** What is shown beside the list if no key is: `new` for a new key, or `properties`. */
+  /** What is shown beside the list if no key is: `new` for a new key, `connect` or `properties`. */
   readonly view: string;
 }
 

@@ -50,6 +50,7 @@ export function BucketHeader({ address }: { readonly address: KeysAddress }): VN
       </nav>
       <div class="row bucket-links">
         {may('write', bucket) && <Link to={keysHref({ ...address, key: '', view: 'new' })}>New key</Link>}
+        <Link to={keysHref({ ...address, key: '', view: 'connect' })}>Connect</Link>
         <Link to={keysHref({ ...address, key: '', view: 'properties' })}>Properties</Link>
       </div>
       <nav class="kinds" aria-label="Kind of key">

@@ -7,13 +7,14 @@ import { useLoad } from '../ui/load.ts';
 import { Badge, Card, Notice } from '../ui/parts.tsx';
 import { Empty, Failure, Loaded } from '../ui/states.tsx';
 import { TraceLink } from '../ui/trace-link.tsx';
-import { type KeyName, keyParams } from './address.ts';
+import { type KeyName, keyParams, kindOf } from './address.ts';
 import { type Draft, draftOf, EMPTY_DRAFT, type Version, versionOf } from './draft.ts';
 import { Editor } from './editor.tsx';
 import { ExpiryForm } from './expiry-form.tsx';
 import { Live } from './live.tsx';
 import { LockNotice } from './lock.tsx';
 import { Name } from './names.tsx';
+import { OtherKey } from './other-kind.tsx';
 import { Replicas, ShortQuorum } from './replicas.tsx';
 import { Siblings } from './siblings.tsx';
 import { deleteKey, isConflict, putKey, type Read, readKey, stateOf } from './store.ts';
@@ -66,6 +67,7 @@ export function KeyDetail({ name, onWritten }: KeyDetailProps): VNode {
             <Name text={name.key} />
           </h2>
           <div class="row">
+            <Badge tone="plain">{kindOf(name)}</Badge>
             {load.data?.revision !== undefined && (
               <span title="A revision only grows, but it does not count the writes.">
                 <Badge tone="info">revision {String(load.data.revision)}</Badge>
@@ -170,10 +172,11 @@ function Versions({ name, read, reload, onBegin, onCancel, onAtWork, onWritten }
 
   return (
     <>
+      {first === undefined && <OtherKey name={name} />}
       {first === undefined && (
         <Empty>
-          This key has no value. It was never written, was deleted or has expired. Replicas keep the record of
-          a delete for a day or two.
+          This key has no value. An {kindOf(name)} key of this name was never written, was deleted or has
+          expired. Replicas keep the record of a delete for a day or two.
         </Empty>
       )}
       {first && name.atomic && <LockNotice name={name} sibling={first} />}

@@ -12,6 +12,7 @@ import { DELIMITERS } from './folders.ts';
 import { KeyTable } from './key-table.tsx';
 import { Live } from './live.tsx';
 import { LockQueues } from './lock.tsx';
+import { OtherKeys } from './other-kind.tsx';
 import { SCAN_KEYS_MAX, searchKeys } from './scan.ts';
 import { type Entry, type Listing, listKeys } from './store.ts';
 
@@ -93,6 +94,7 @@ export function KeyList({ address, writes, onWritten }: KeyListProps): VNode {
           </>
         )}
       </Loaded>
+      {load.data && <OtherKeys address={address} />}
       {atomic && prefix === '' && load.data && <LockQueues address={address} />}
       <Pager address={address} next={load.data?.next} />
     </section>

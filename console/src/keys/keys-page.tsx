@@ -5,6 +5,7 @@ import { PageHeader } from '../ui/parts.tsx';
 import { isUtf8Query, type KeysAddress, keysAddressOf, keysHref } from './address.ts';
 import { BucketHeader } from './bucket-header.tsx';
 import { Buckets } from './buckets.tsx';
+import { Connect } from './connect.tsx';
 import { KeyDetail } from './key-detail.tsx';
 import { KeyList } from './key-list.tsx';
 import { NotUtf8 } from './names.tsx';
@@ -23,6 +24,7 @@ export function KeysPage(): VNode {
         atomic key has exactly one value, and needs a majority of its owners.
       </PageHeader>
       {isValid ? <Buckets /> : <NotUtf8 />}
+      {isValid && <Connect space={{ bucket: 'demo', atomic: true }} />}
     </>
   );
 }
@@ -36,6 +38,8 @@ function Bucket({ address }: { readonly address: KeysAddress }): VNode {
       <KeyDetail name={{ bucket, atomic, key }} onWritten={onWritten} />
     ) : view === 'new' ? (
       <NewKey address={address} onWritten={onWritten} />
+    ) : view === 'connect' ? (
+      <Connect space={address} />
     ) : (
       view === 'properties' && <Properties bucket={bucket} />
     );
