@@ -21,8 +21,12 @@ export function banner(
     curl -i ${key}
     curl -s ${url}/v1/cluster/nodes
 
-  If two PUTs are concurrent, or the second lacks replace=1, both values stay as siblings, and a GET
-  then answers 300. To let the last write win instead, set reconcile=lww on the bucket:
+  A bucket has two separate kinds of key. Most programs should start with atomic keys, which always
+  have one value. To try one, PUT and GET ${url}/v1/atomic/demo/hello
+
+  The keys under /v1/kv are ordinary keys, which accept writes even without a majority. If two PUTs
+  are concurrent, or the second lacks replace=1, both values stay as siblings, and a GET then
+  answers 300. To let the last write win instead, set reconcile=lww on the bucket:
 
     curl -X PUT ${url}/v1/buckets/demo -H 'Content-Type: application/json' -d '{"reconcile":"lww"}'
 ${

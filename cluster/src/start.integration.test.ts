@@ -30,6 +30,8 @@ it('a development cluster with --memory writes no file, and its banner shows how
   expect(await paste(setLww, put.replace('?replace=1', '').replace('hello, world', 'last'), get)).toMatch(
     /200 OK.*\r\n\r\nlast$/s,
   );
+  const atomic = /\S+\/v1\/atomic\/\S+/.exec(banner)?.[0];
+  expect(await paste(`curl -X PUT ${atomic} -d 1`, `curl -X PUT ${atomic} -d 2`, `curl ${atomic}`)).toBe('2');
   child.kill('SIGTERM');
   expect(await once(child, 'exit')).toEqual([0, null]);
   expect(readdirSync(cwd)).toEqual([]);

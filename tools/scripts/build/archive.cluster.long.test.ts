@@ -76,7 +76,7 @@ describe.skipIf(!canIsolate)('the archive, read-only on a machine without Node o
     600_000,
   );
 
-  it('the archive runs by its own path and through a link, and has its licences', async () => {
+  it('the archive runs by its own path and through a link, and has its README and licences', async () => {
     expect(await run(`command -v node || true; circlet --version; '${INSTALLED}/circlet' --version`)).toEqual(
       {
         stdout: `${manifest.version}\n`.repeat(2),
@@ -84,6 +84,7 @@ describe.skipIf(!canIsolate)('the archive, read-only on a machine without Node o
       },
     );
     const read = (path: string) => readFileSync(join(root, INSTALLED, path), 'utf8');
+    expect(read('README.md')).toContain('./circlet dev');
     expect(read('LICENSE')).toContain('MIT');
     expect(read('node/LICENSE')).toContain('Node.js');
     expect(read('dist/THIRD-PARTY-NOTICES.txt')).toMatch(/^commander /m);

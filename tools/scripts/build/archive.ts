@@ -36,6 +36,7 @@ function writeArchive(platform: string): string {
   const folder = join(scratch, name);
   for (const path of ['LICENSE', 'dist']) cpSync(join(ROOT, path), join(folder, path), { recursive: true });
   cpSync(join(import.meta.dirname, 'circlet.sh'), join(folder, 'circlet'));
+  cpSync(join(import.meta.dirname, 'archive-readme.md'), join(folder, 'README.md'));
   chmodSync(join(folder, 'circlet'), 0o755);
   addNode(platform, join(folder, 'node'));
   // The files are readable by all users and carry no user id of the build machine.
