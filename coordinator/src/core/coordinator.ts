@@ -28,6 +28,7 @@ import { ActiveRequests, type RequestLimits } from './request/active-requests.ts
 import { RequestExecutor } from './request/request-executor.ts';
 import { type CoordinatorEffect, type CoordinatorTimer, Step } from './step.ts';
 import type { SnapshotRequest, TransactionRequest } from './transactions/contract.ts';
+import { IntentSweep } from './transactions/sweep.ts';
 import { Transactions } from './transactions/transactions.ts';
 import type { WatchPull, WatchRequest } from './watch/contract.ts';
 import { QuorumReads } from './watch/reads.ts';
@@ -160,6 +161,7 @@ export class Coordinator implements Machine<CoordinatorEvent, CoordinatorEffect>
   private readonly watches: Watches;
   private readonly locks: Locks;
   private readonly transactions: Transactions;
+  private readonly intentSweep = new IntentSweep((key, done) => this.transactions.settleKey(key, done));
 
   constructor(options: CoordinatorOptions) {
     const { cluster, clusterKey, siblingsMax, zone } = options;
@@ -366,6 +368,9 @@ export class Coordinator implements Machine<CoordinatorEvent, CoordinatorEffect>
         case 'sweepAtomic':
           this.atomicExecutor.sweep(from, message);
           break;
+        case 'sweepIntents':
+          if (from.topology === clusterState.ring?.digest) this.intentSweep.add(message.keys);
+          break;
         case 'heartbeatAck':
           view?.peer.learn(message);
           if (view !== undefined) clusterState.onHeartbeatAck(from, view, message);
@@ -434,6 +439,7 @@ export class Coordinator implements Machine<CoordinatorEvent, CoordinatorEffect>
     this.listings.tick();
     this.watches.tick();
     this.locks.tick();
+    this.intentSweep.advance();
   }
 
   private onUndelivered(to: Address, ids: readonly number[]): void {

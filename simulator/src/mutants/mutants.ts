@@ -7,6 +7,7 @@ import { LATENCY_MUTANTS } from './latency-mutants.ts';
 import { REPLACE_MUTANTS } from './replace-mutants.ts';
 import { REMOVAL_MUTANTS } from './removal-mutants.ts';
 import { SILENCE_MUTANTS } from './silence-mutants.ts';
+import { SWEEP_MUTANTS } from './sweep-mutants.ts';
 import { ZONE_MUTANTS } from './zone-mutants.ts';
 import { LOCK_MUTANTS } from './lock-mutants.ts';
 import { REVISION_MUTANTS } from './revision-mutants.ts';
@@ -1829,6 +1830,7 @@ export const MUTANTS: readonly Mutant[] = [
   ...LATENCY_MUTANTS,
   ...REPLACE_MUTANTS,
   ...SILENCE_MUTANTS,
+  ...SWEEP_MUTANTS,
   ...REMOVAL_MUTANTS,
   ...ZONE_MUTANTS,
   ...LOCK_MUTANTS,

@@ -18,7 +18,7 @@ export class Settler {
   private readonly step: Step;
   private readonly flows: Flows;
   private readonly registers: Registers;
-  /** By mark. However many requests wait for an intent, one flow watches it. */
+  /** One flow watches an intent for all requests, and one applies a transaction for all its keys. */
   private readonly waiting = new Map<string, ((failure: Unavailable | undefined) => void)[]>();
 
   constructor(step: Step, flows: Flows, registers: Registers) {
@@ -28,18 +28,20 @@ export class Settler {
   }
 
   /** Waits until the key no longer has this intent, and settles it once its coordinator has had its time. */
-  waitFor(key: FullKey, intent: Intent | undefined, ageMs: number): Flow<Unavailable | undefined> {
+  *waitFor(key: FullKey, intent: Intent | undefined, ageMs: number): Flow<Unavailable | undefined> {
+    if (intent === undefined) return undefined;
+    return yield* this.once(`watch ${intent.mark}`, this.watch(key, intent, ageMs));
+  }
+
+  /** Runs a flow, or waits for the one of this name that is running. */
+  private once(name: string, flow: Flow<Unavailable | undefined>): Flow<Unavailable | undefined> {
     return callback((done) => {
-      if (intent === undefined) {
-        done(undefined);
-        return;
-      }
-      const waiters = this.waiting.get(intent.mark) ?? [];
+      const waiters = this.waiting.get(name) ?? [];
       waiters.push(done);
       if (waiters.length > 1) return;
-      this.waiting.set(intent.mark, waiters);
-      this.flows.start(this.watch(key, intent, ageMs), (failure) => {
-        this.waiting.delete(intent.mark);
+      this.waiting.set(name, waiters);
+      this.flows.start(flow, (failure) => {
+        this.waiting.delete(name);
         for (const waiter of waiters) waiter(failure);
       });
     });
@@ -70,7 +72,7 @@ export class Settler {
     const named = new Set([id, ...(commit?.others ?? []).map(({ mark }) => mark)]);
     const failure = yield* this.drop(held.filter(({ mark }) => !named.has(mark)));
     if (commit === undefined) return failure ?? 'dropped';
-    return (yield* this.apply(transaction, commit)) ?? failure ?? 'applied';
+    return (yield* this.once(`apply ${id}`, this.apply(transaction, commit))) ?? failure ?? 'applied';
   }
 
   /** The primary is last, because the decision goes with its intent. `onTried` gets each key when its step has ended. */

@@ -83,6 +83,18 @@ it('saved counts are not used after a release without counts has changed a row a
   expect(boot(store).usage?.liveKeys).toBeUndefined();
 });
 
+it('a store with intents uses saved counts only if their release knew of the intents', () => {
+  const store = stopped();
+  store.begin();
+  store.indexIntent(locate(keyOf('held')), true);
+  store.commit();
+  const node = boot(store);
+  expect(node.usage?.liveKeys).toBeUndefined();
+  node.usage?.countNext({ rows: 100, bytes: 1e6 });
+  node.stop();
+  expect(boot(store).usage?.liveKeys).toBe(40);
+});
+
 it('saved counts in an unknown format are not used', () => {
   const store = stopped();
   store.begin();
