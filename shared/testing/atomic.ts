@@ -1,6 +1,7 @@
 import { encodeClaim, encodeValue, type RegisterValue } from '../src/atomic/register.ts';
 import type { Sibling } from '../src/causality/key-state.ts';
 import { crc32 } from '../src/hash/crc32.ts';
+import type { Propose } from '../src/protocol/coordinator-node/atomic.ts';
 
 export const GENERATION = 'generation-00001';
 
@@ -11,6 +12,29 @@ export const EMPTY_VALUE: RegisterValue = {
   leadMs: 0,
   receipts: new Uint8Array(0),
   content: undefined,
+};
+
+export const PUT: Propose = {
+  id: 1,
+  deadlineMs: 0,
+  key: new Uint8Array(0),
+  promised: undefined,
+  rival: undefined,
+  unavailable: [],
+  action: 'put',
+  atMs: 1_000,
+  condition: 'none',
+  tags: [],
+  writer: 'writer-1',
+  isRetry: false,
+  lane: 0,
+  sequence: 1,
+  fingerprint: 'same',
+  ttlSeconds: 0,
+  valueBytesMax: 100,
+  headBytes: 0,
+  check: 0,
+  payload: Uint8Array.of(0x37),
 };
 
 export function liveValue(text: string, expiresAtMs?: number): RegisterValue {

@@ -1,34 +1,11 @@
 import { describe, expect, it } from 'vitest';
-import { EMPTY_VALUE, liveValue } from '../../testing/atomic.ts';
+import { EMPTY_VALUE, liveValue, PUT } from '../../testing/atomic.ts';
 import type { Propose } from '../protocol/coordinator-node/atomic.ts';
 import { VALUE_BYTES_MAX } from '../protocol/limits.ts';
 import { runOperation } from './operation.ts';
 import { encodePatch } from './patch-codec.ts';
 import { RECEIPT_BYTES, RECEIPT_MS } from './receipts.ts';
 import type { RegisterValue } from './register.ts';
-
-const PUT: Propose = {
-  id: 1,
-  deadlineMs: 0,
-  key: new Uint8Array(0),
-  promised: undefined,
-  rival: undefined,
-  unavailable: [],
-  action: 'put',
-  atMs: 1_000,
-  condition: 'none',
-  tags: [],
-  writer: 'writer-1',
-  isRetry: false,
-  lane: 0,
-  sequence: 1,
-  fingerprint: 'same',
-  ttlSeconds: 0,
-  valueBytesMax: 100,
-  headBytes: 0,
-  check: 0,
-  payload: Uint8Array.of(0x37),
-};
 
 function run(value: RegisterValue, fields: Partial<Propose> = {}) {
   const request = { ...PUT, ...fields };

@@ -24,7 +24,7 @@ export const PATIENCE_MS = 500;
 const PATIENCE_MS_MAX = 8_000;
 const BACKOFF_MS_MAX = 50;
 /** Asking for a turn leaves keys idle, so a transaction first tries this often without. */
-const ATTEMPTS_WITHOUT_TURN = 2;
+const ATTEMPTS_WITHOUT_TURN = 5;
 
 const CONTENDED: TransactionResult = { kind: 'failed', failure: contended('none') };
 
