@@ -29,7 +29,7 @@ const PURE_GLOBALS = new Set(
   (
     'Array ArrayBuffer BigInt BigInt64Array BigUint64Array Boolean DataView Error Float64Array Infinity Int32Array JSON ' +
     'Map Math NaN Number Object RangeError RegExp Set String Symbol SyntaxError TypeError Uint16Array Uint32Array ' +
-    'TextDecoder TextEncoder Uint8Array isFinite isNaN parseFloat parseInt structuredClone undefined'
+    'TextDecoder TextEncoder Uint8Array atob btoa isFinite isNaN parseFloat parseInt structuredClone undefined'
   ).split(' '),
 );
 
