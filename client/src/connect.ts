@@ -84,7 +84,7 @@ export interface Circlet extends Transactions {
  */
 export function connect(options: Partial<ConnectOptions> = {}): Circlet {
   // `url: undefined` is a setting that is missing by mistake, and the environment's token is not for another URL.
-  const usesEnvironment = isRecord(options as unknown) && !('url' in options);
+  const usesEnvironment = isRecord(options) && !('url' in options);
   return clientOf((usesEnvironment ? { ...fromEnvironment(), ...options } : options) as ConnectOptions);
 }
 

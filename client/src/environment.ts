@@ -1,7 +1,10 @@
-import type { ConnectOptions } from './connect.ts';
+interface Settings {
+  readonly url?: readonly string[];
+  readonly token?: string | (() => string) | undefined;
+}
 
 /** Reads the variables that the command line and the other clients read. Returns nothing in a runtime without them. */
-export function fromEnvironment(): Partial<Pick<ConnectOptions, 'url' | 'token'>> {
+export function fromEnvironment(): Settings {
   const host: { process?: Partial<NodeJS.Process> } = globalThis;
   const { env, getBuiltinModule: load } = host.process ?? {};
   if (env === undefined) return {};
