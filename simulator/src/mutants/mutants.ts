@@ -1,4 +1,5 @@
 import { BACKUP_MUTANTS } from './backup-mutants.ts';
+import { CUT_MUTANTS } from './cut-mutants.ts';
 import { DEFAULT_MUTANTS } from './default-mutants.ts';
 import { DISK_MUTANTS } from './disk-mutants.ts';
 import { EXPIRY_MUTANTS } from './expiry-mutants.ts';
@@ -1824,6 +1825,7 @@ export const MUTANTS: readonly Mutant[] = [
     killedBy: { file: OLDER_DISKS, title: 'a watcher drops a write that only the rolled-back disk had' },
   },
   ...BACKUP_MUTANTS,
+  ...CUT_MUTANTS,
   ...DEFAULT_MUTANTS,
   ...DISK_MUTANTS,
   ...EXPIRY_MUTANTS,

@@ -23,6 +23,11 @@ export class ClusterBackups {
     return backups;
   };
 
+  isBusy(world: World, node: string): boolean {
+    const backups = this.current.get(node);
+    return world.isRunning(node) && (backups?.state.status === 'running' || backups?.hold.isWaiting === true);
+  }
+
   /** Copies one piece of at most this many rows, and returns whether the node has more to copy. */
   step(world: World, node: string, rows: number): boolean {
     const backups = this.current.get(node);
