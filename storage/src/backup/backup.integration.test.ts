@@ -25,6 +25,9 @@ import { corruptMarkerPathOf } from '../sqlite/integrity/quarantine.ts';
 import { SqliteStore } from '../sqlite/sqlite-store.ts';
 import { STORE_FILE } from '../sqlite/store-file.ts';
 import { type BackupGroup, hexOfGeneration } from '../core/backup/backups.ts';
+import { startOf } from '../core/backup/pieces.ts';
+import { Snapshot } from '../core/backup/snapshot.ts';
+import { recordTransactions } from '../core/backup/transaction-record.ts';
 import { Catalog, worthListing } from './catalog.ts';
 import { BackupUnusable, type Manifest, MANIFEST_FILE, ROWS_FILE } from './manifest.ts';
 import { PodBackups, type PodBackupsOptions } from './pod-backups.ts';
@@ -515,6 +518,36 @@ describe('cluster backups', () => {
     await waitForEnd(pod);
     expect(pod.state.status).toBe('done');
     expect(await listed()).toEqual([]);
+  });
+
+  it('a torn backup is reported, is repeated once, and displaces no complete one', async () => {
+    vi.useFakeTimers({ toFake: ['Date'] });
+    store.begin();
+    recordTransactions(store);
+    store.commit();
+    const onListed = vi.fn<PodBackupsOptions['onListed']>();
+    const pod = podOf('a', { keep: 1, everyMs: 86_400_000, onListed });
+    const scheduleAfter = async (day: number, snapshot?: Snapshot) => {
+      const group = groupAt(day, { nodes: ['a'] });
+      vi.setSystemTime(group.stampMs);
+      pod.hold.snapshot = snapshot;
+      await makePart(pod, group);
+      pod.list({ role: 'coordinator', name: 'p' }, day);
+      await vi.waitUntil(() => onListed.mock.lastCall?.[1].id === day);
+      vi.setSystemTime(group.stampMs + 6 * 60_000);
+      return pod.schedule;
+    };
+    const { stampMs } = groupAt(17);
+    expect(await scheduleAfter(17, new Snapshot(0, stampMs, startOf(store)))).toBe('later');
+    expect(await scheduleAfter(18)).toBe('due');
+    expect(onListed.mock.lastCall?.[1].torn).toEqual([1]);
+    expect(await scheduleAfter(19)).toBe('soon');
+    await expect.poll(listed, { timeout: 10_000 }).toEqual([[NAME], ['2026-12-19T060000Z']]);
+    pod.list({ role: 'coordinator', name: 'p' }, 0);
+    await vi.waitUntil(() => onListed.mock.lastCall?.[1].id === 0);
+    expect(pod.schedule).toBe('soon');
+    expect(pod.last?.completeMs).toBe(stampMs);
+    expect(logged.filter(({ event }) => event === 'backup_torn')).toHaveLength(2);
   });
 
   it('a node finds the data of an earlier cluster of its name, even with another secret', async () => {

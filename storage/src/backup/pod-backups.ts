@@ -51,6 +51,7 @@ export class PodBackups implements Backups {
   /** Defined once the node is a member, and so knows its generation. */
   private housekeeper: Housekeeper | undefined;
   private earliestStampMs = 0;
+  private wasRepeat = false;
 
   constructor(options: PodBackupsOptions) {
     this.options = options;
@@ -84,16 +85,17 @@ export class PodBackups implements Backups {
     const isOver = (sinceMs: number, ms: number) => nowMs - sinceMs >= ms || nowMs < sinceMs;
     if (status === 'failed' && !isOver(startedMs, RETRY_MS)) return 'later';
     if (isOver(lastCompleteMs, everyMs)) return status === 'failed' ? 'retry' : 'due';
-    if (this.isLastToRepeat) return isOver(lastCompleteMs, RETRY_MS) ? 'due' : 'soon';
-    return isOver(last.completeMs, everyMs / 2) ? 'soon' : 'later';
+    if (this.isLastToRepeat && isOver(lastCompleteMs, RETRY_MS)) return 'due';
+    return this.isLastTorn || isOver(last.completeMs, everyMs / 2) ? 'soon' : 'later';
   }
 
   /** A torn backup is repeated only once, because its cause may last, and reap rounds wait for every backup. */
   private get isLastToRepeat(): boolean {
-    const backups = this.housekeeper?.own?.ofCluster ?? [];
-    const last = backups.at(-1);
-    if (last?.isTorn !== true || backups.at(-2)?.isTorn === true) return false;
-    return last.parts.some(({ manifest }) => Date.parse(manifest.begun) === this.state.lastCompleteMs);
+    return !this.wasRepeat && this.isLastTorn;
+  }
+
+  private get isLastTorn(): boolean {
+    return this.housekeeper?.own?.ofCluster.at(-1)?.isTorn === true;
   }
 
   get nextStampMs(): number {
@@ -106,6 +108,7 @@ export class PodBackups implements Backups {
 
   begin(topology: Topology, group?: BackupGroup): void {
     if (this.current.status === 'running') return;
+    this.wasRepeat = this.isLastTorn;
     const begun = new Date(this.hold.snapshot?.wallMs ?? Date.now());
     const { store } = this.options;
     const total = Math.round(store.count('rows') / (store.countedShare ?? 1)) + store.count('hints');
