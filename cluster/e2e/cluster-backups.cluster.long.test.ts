@@ -109,3 +109,54 @@ it.for(['a directory', 'S3'])(
     expect(backups).toMatchObject([{ nodes: 5 }]);
   },
 );
+
+it('backups that are made during transfers between two buckets have balances that sum to 0', {
+  timeout: 180_000,
+}, async () => {
+  const cluster = await startLocalCluster({ storage: 4 });
+  onTestFinished(() => cluster.down());
+  const url = must(cluster.urls[0], 'a coordinator');
+  const env = {
+    CIRCLET_URL: url,
+    CIRCLET_ADMIN: `http://127.0.0.1:${cluster.layout.coordinators[0]?.adminPort}`,
+  };
+  async function cli(...args: string[]): Promise<string> {
+    const { code, stdout, stderr } = await runCli(args, { env });
+    expect(code, stderr).toBe(0);
+    return stdout.toString().trim();
+  }
+  await cli('wait', '--members', '4');
+  // These rows make each copy take several turns.
+  await putValues(url, 2_000);
+  const circlet = connect({ url });
+  const [debits, credits] = [circlet.atomic<number>('debits'), circlet.atomic<number>('credits')];
+  const done = new AbortController();
+  async function transfer(client: number): Promise<void> {
+    for (let amount = 1; !done.signal.aborted; amount++) {
+      const key = `${client}-${amount % 5}`;
+      await circlet.transaction().set(debits, key, -amount).set(credits, key, amount).commit();
+    }
+  }
+  async function backUp(): Promise<string> {
+    return JSON.parse(await cli('backup', '--all', '--require-complete', '-o', 'json')).backups[0].name;
+  }
+  const twice = async () => [await backUp(), await backUp()];
+  const [names] = await Promise.all([
+    twice().finally(() => done.abort()),
+    ...Array.from({ length: 8 }, (_, i) => transfer(i)),
+  ]);
+  for (const name of names) {
+    const sumOf = async (bucket: string) => {
+      const lines = await cli(
+        'export',
+        bucket,
+        '--from-backup',
+        join(cluster.layout.shape.dataDir, 'backups', name),
+      );
+      return lines.split('\n').reduce((sum, line) => sum + Number(JSON.parse(line).value), 0);
+    };
+    const credited = await sumOf('credits');
+    expect(credited).toBeGreaterThan(0);
+    expect(await sumOf('debits')).toBe(-credited);
+  }
+});

@@ -50,7 +50,9 @@ class Bank extends AtomicCalls {
   /** Finishes the backup, which must be a cut with some transfers, and returns its balances. */
   balances(): readonly number[] {
     const { isCut, pieces } = must(this.copy(), 'a cluster backup');
-    const balances = backedUpContents(pieces, ACCOUNTS, this.world.clusterKey).map((each) => Number(each ?? 0));
+    const balances = backedUpContents(pieces, ACCOUNTS, this.world.clusterKey).map((each) =>
+      Number(each ?? 0),
+    );
     assert(isCut && balances.some((each) => each !== 0), 'the backup is a cut with transfers');
     return balances;
   }
@@ -58,7 +60,10 @@ class Bank extends AtomicCalls {
   /** Runs until a node tells another of its snapshot. */
   untilFirstSnapshot(): void {
     const told = this.world.tap({ kind: 'backupCut' }, 'watch');
-    must(this.world.until(() => told.seen > 0, 10_000), 'a node takes its snapshot');
+    must(
+      this.world.until(() => told.seen > 0, 10_000),
+      'a node takes its snapshot',
+    );
   }
 
   private transfer(): void {
@@ -69,7 +74,12 @@ class Bank extends AtomicCalls {
       assert(action.kind === 'patch', 'an increment is a patch');
       return { key: must(ACCOUNTS[(2 * amount + i) % ACCOUNTS.length], 'an account'), action };
     });
-    const request = { operations, identity: undefined, atMs: this.story.wallMs, timeoutMs: TIMEOUT_MS_DEFAULT };
+    const request = {
+      operations,
+      identity: undefined,
+      atMs: this.story.wallMs,
+      timeoutMs: TIMEOUT_MS_DEFAULT,
+    };
     world.submitTransaction('p', request, ({ result }) => {
       if (result.kind === 'failed') this.failed++;
       this.slowestMs = Math.max(this.slowestMs, world.nowMs - sentMs);
@@ -105,17 +115,20 @@ it('a smaller cluster that is restored from a slow backup has whole transfers, a
   expect(balances).toEqual(backedUp);
 });
 
-it.each([5, 30])('two backups of %i nodes in a row are cuts, and neither fails or stalls a transfer', (storage) => {
-  const bank = new Bank({ storage, vnodes: 64 });
-  for (let i = 0; i < 2; i++) {
-    bank.request();
-    bank.trade(50);
-    expect(sum(bank.balances())).toBe(0);
-  }
-  expect(bank.backups.made).toHaveLength(2);
-  expect(bank.failed).toBe(0);
-  expect(bank.slowestMs).toBeLessThan(100);
-});
+it.each([5, 30])(
+  'two backups of %i nodes in a row are cuts, and neither fails or stalls a transfer',
+  (storage) => {
+    const bank = new Bank({ storage, vnodes: 64 });
+    for (let i = 0; i < 2; i++) {
+      bank.request();
+      bank.trade(50);
+      expect(sum(bank.balances())).toBe(0);
+    }
+    expect(bank.backups.made).toHaveLength(2);
+    expect(bank.failed).toBe(0);
+    expect(bank.slowestMs).toBeLessThan(100);
+  },
+);
 
 it('a backup without a dead member is a cut, and transfers do not wait for that member', () => {
   const bank = new Bank();
@@ -132,13 +145,21 @@ it('a backup without a dead member is a cut, and transfers do not wait for that 
 });
 
 it.each([
-  ['a join', { spares: 1 }, ({ world }: Bank) => world.operator.change('n1', { verb: 'join', names: ['n5'] })],
+  [
+    'a join',
+    { spares: 1 },
+    ({ world }: Bank) => world.operator.change('n1', { verb: 'join', names: ['n5'] }),
+  ],
   ['a change of N', {}, ({ world }: Bank) => world.operator.resize('n1', 1)],
-  ['a removal', {}, ({ world }: Bank) => {
-    world.crash('n5');
-    world.run(70_000);
-    return world.operator.change('n1', { verb: 'remove', names: ['n5'] });
-  }],
+  [
+    'a removal',
+    {},
+    ({ world }: Bank) => {
+      world.crash('n5');
+      world.run(70_000);
+      return world.operator.change('n1', { verb: 'remove', names: ['n5'] });
+    },
+  ],
 ])('a backup is a cut although %s ends while it is copied', (_, options, change) => {
   const bank = new Bank(options);
   const { world } = bank;
