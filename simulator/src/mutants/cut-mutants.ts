@@ -24,9 +24,9 @@ export const CUT_MUTANTS: readonly Mutant[] = [
     from: 'this.changed[prefix % FILTER_SLOTS] = 1;',
     to: 'if (before !== undefined) this.changed[prefix % FILTER_SLOTS] = 1;',
     killedBy: {
-      file: SCENARIOS,
+      file: SNAPSHOT,
       title:
-        'a smaller cluster that is restored from a slow backup has whole transfers, and can write every account',
+        'a copy has the rows of its snapshot, although they are overwritten, deleted and created meanwhile',
     },
   },
   {

@@ -133,7 +133,10 @@ it.each([5, 30])(
 it('a backup without a dead member is a cut, and transfers do not wait for that member', () => {
   const bank = new Bank();
   // The nodes then tick, and so give up on n5, at different times.
-  bank.world.restart('n1');
+  for (const node of ['n1', 'n2', 'n3']) {
+    bank.world.restart(node);
+    bank.world.run(1_300);
+  }
   bank.world.crash('n5');
   bank.world.run(10_000);
   bank.slowestMs = 0;
