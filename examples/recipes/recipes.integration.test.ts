@@ -6,8 +6,8 @@ import { TRIES_ALL } from '@circlet/shared/testing/cases.ts';
 import { type Circlet, connect } from 'circlet/client';
 import { expect, it } from 'vitest';
 import { runJobs } from './jobs.ts';
-import { Logins } from './logins.ts';
-import { Orders } from './orders.ts';
+import { assignLogin } from './logins.ts';
+import { placeOrder } from './orders.ts';
 import { secondsToWait } from './rate-limit.ts';
 import { damageOf, type Recipes, stageFor, TASKS, testRecipes } from './testing/crash-tests.ts';
 import { interrupt } from './testing/interrupt.ts';
@@ -22,21 +22,15 @@ function clientAt(url: string): Circlet {
   return client;
 }
 
-const recipes: Recipes = (url, patienceMs) => {
-  const [logins, orders] = [new Logins(clientAt(url)), new Orders(clientAt(url), patienceMs)];
-  return {
-    assign: (id, login) => logins.assign(id, login),
-    find: (login) => logins.find(login),
-    place: (id, items) => orders.place(id, items),
-    available: (item) => orders.available(item),
-  };
-};
+const recipes: Recipes = (url) => ({
+  assign: (id, login) => assignLogin(clientAt(url), id, login),
+  place: (id, items) => placeOrder(clientAt(url), id, items),
+});
 
 // clients/clients.long.test.ts runs these tests on the Python recipes.
 testRecipes(recipes, cluster.url, TRIES_ALL);
 
-const obvious: Recipes = (url, patienceMs) => ({
-  ...recipes(url, patienceMs),
+const obvious: Recipes = (url) => ({
   assign: (id, login) => obviousAssign(clientAt(url), id, login),
   place: (id, items) => obviousPlace(clientAt(url), id, items),
 });

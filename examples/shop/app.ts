@@ -1,4 +1,4 @@
-import { type Circlet, CircletError } from 'circlet/client';
+import { type Circlet, CircletError, TransactionError } from 'circlet/client';
 import { Hono } from 'hono';
 import { deleteCookie, getCookie, setCookie } from 'hono/cookie';
 import { createMiddleware } from 'hono/factory';
@@ -18,21 +18,26 @@ export async function createShop(circlet: Circlet): Promise<Hono> {
   const sessions = circlet.bucket<{ customer: string }>('sessions', { ttlSeconds: SESSION_SECONDS });
   // Two devices may change a cart at once, and neither change may be lost.
   const carts = circlet.bucket<Cart>('carts', { merge, ttlSeconds: CART_SECONDS });
-  // The key of a sale is its cart line, so concurrent values are equal.
-  const sales = circlet.bucket<string>('sales', { merge: ([product]) => product });
   // No merge could repair a name that was given out twice or an item that was sold twice, so these keys are atomic.
   const userNames = circlet.atomic<string>('user-names');
+  const sales = circlet.atomic<string>('sales');
   const stock = circlet.atomic<number>('stock');
   for (const [product, count] of Object.entries(FIRST_STOCK)) await stock.create(product, count);
 
-  /** Takes one item from stock, and returns false if there is none. The line's id makes a repeat take no second one. */
-  async function takeFromStock([id, product]: Line): Promise<boolean> {
+  /** Records the sale and takes its item from stock, or returns false if there is none. A repeat finds the sale. */
+  async function sell(customer: string, [id, product]: Line): Promise<boolean> {
+    const sale = `${customer}/${id}`;
     try {
-      await stock.increment(product, -1, { min: 0, idempotencyKey: id });
+      await circlet
+        .transaction()
+        .create(sales, sale, product)
+        .increment(stock, product, -1, { min: 0 })
+        .commit();
       return true;
     } catch (error) {
-      if (error instanceof CircletError && error.code === 'out_of_range') return false;
-      throw error;
+      const refusal = error instanceof TransactionError && error.code;
+      if (refusal !== 'out_of_range' && refusal !== 'precondition_failed') throw error;
+      return await sales.has(sale);
     }
   }
 
@@ -93,15 +98,14 @@ export async function createShop(circlet: Circlet): Promise<Hono> {
     return c.json(productsIn(await carts.update(c.var.customer, (cart) => remove(cart, linesIn(cart)))));
   });
 
-  // Circlet has no transactions. Every step can be repeated safely, so a double click or a retry sells no line twice.
+  // Every step can be repeated safely, so a double click or a retry sells no line twice.
   app.post('/checkout', signedIn, async (c) => {
     const { customer } = c.var;
     const lines = linesOf(await carts.get(customer));
-    const isTaken = await Promise.all(lines.map(takeFromStock));
-    const sold = lines.filter((_, i) => isTaken[i]);
-    await sales.setMany(sold.map(([id, product]) => [`${customer}/${id}`, product]));
+    const isSold = await Promise.all(lines.map((line) => sell(customer, line)));
+    const sold = lines.filter((_, i) => isSold[i]);
     await carts.update(customer, (current) => remove(current, sold));
-    const [bought, soldOut] = [sold, lines.filter((_, i) => !isTaken[i])].map(productsOf);
+    const [bought, soldOut] = [sold, lines.filter((_, i) => !isSold[i])].map(productsOf);
     return sold.length === lines.length
       ? c.json(bought)
       : c.json({ error: 'Sold out.', soldOut, bought }, 409);

@@ -3,13 +3,15 @@ import type { FaultProxy } from '@circlet/cluster/testing/fault-proxy.ts';
 import { proxyTo } from '@circlet/cluster/testing/fixtures.ts';
 import { type Circlet, connect } from 'circlet/client';
 import { expect, it } from 'vitest';
-import type { Logins } from '../logins.ts';
-import type { Orders } from '../orders.ts';
+import type { Items } from '../orders.ts';
 import { interrupt, type Interruption } from './interrupt.ts';
 
-type Calls = Pick<Logins, 'assign' | 'find'> & Pick<Orders, 'place' | 'available'>;
+interface Calls {
+  assign(id: string, login: string): Promise<boolean>;
+  place(id: string, items: Items): Promise<boolean>;
+}
 /** The login and the order in one language. Calls with the same URL share a client. */
-export type Recipes = (url: string, patienceMs?: number) => Calls;
+export type Recipes = (url: string) => Calls;
 
 /** Two calls that compete for keys of their own. */
 interface Contest {
@@ -46,7 +48,7 @@ const loginTask =
         const [ofAda, ofBob] = await Promise.all([users.get(ada), users.get(bob)]);
         const has = { ada: ofAda?.login === wanted, bob: ofBob?.login === wanted };
         expect(has.ada, 'exactly one user has the login').toBe(!has.bob);
-        expect(await recipes(url).find(wanted), 'its user is found').toBe(has.ada ? ada : bob);
+        expect(await direct.atomic('logins').get(wanted), 'its user is found').toBe(has.ada ? ada : bob);
         expect(first ?? has.ada, 'the first result is true').toBe(has.ada);
         expect(second, 'the second result is true').toBe(follower === 'a rival' ? has.bob : has.ada);
         if (isNew) return;
@@ -56,24 +58,19 @@ const loginTask =
     };
   };
 
-/** There is enough for only one of two orders. The rival comes when the first order's holds are overdue. */
-const orderTask: Task = async ({ recipes, url, direct }, follower) => {
-  const [id, rival, abandoned, name] = [randomUUID(), randomUUID(), randomUUID(), randomUUID()];
+/** There is enough for only one of two orders. */
+const orderTask: Task = async ({ recipes, direct }, follower) => {
+  const [id, rival, name] = [randomUUID(), randomUUID(), randomUUID()];
   const [cup, jam, tea] = [`cup ${name}`, `jam ${name}`, `tea ${name}`];
-  await direct.atomic('stock').setMany([
-    [cup, { free: 4, holds: [{ order: abandoned, count: 1, sinceMs: 0 }] }],
-    [jam, { free: 1 }],
-    [tea, { free: 9 }],
-  ]);
+  const stock = direct.atomic('stock');
+  await stock.setMany(Object.entries({ [cup]: 5, [jam]: 1, [tea]: 9 }));
   const items = { [cup]: 2, [jam]: 1, [tea]: 3 };
-  const isPlaced = async (order: string): Promise<boolean> =>
-    (await direct.atomic<{ placed: boolean }>('orders').get(order))?.placed === true;
+  const isPlaced = (order: string): Promise<boolean> => direct.atomic('orders').has(order);
   return {
     first: (via) => recipes(via).place(id, items),
-    second: (via) =>
-      follower === 'a rival' ? recipes(via, 0).place(rival, items) : recipes(via).place(id, items),
+    second: (via) => recipes(via).place(follower === 'a rival' ? rival : id, items),
     audit: async (first, second) => {
-      const left = await Promise.all([cup, jam, tea].map((item) => recipes(url, 0).available(item)));
+      const left = await Promise.all([cup, jam, tea].map((item) => stock.get(item)));
       const placed = { first: await isPlaced(id), rival: await isPlaced(rival) };
       expect(left, 'the items of exactly one order are gone').toEqual([3, 0, 6]);
       expect(placed.first, 'exactly one order is placed').toBe(!placed.rival);
@@ -136,6 +133,7 @@ export async function damageOf(
 
 export function testRecipes(recipes: Recipes, url: string, triesAll: boolean): void {
   const stage = stageFor(recipes, url);
+  const stock = stage.direct.atomic('stock');
 
   it.each(Object.entries(TASKS))(
     '%s is right after a crash, a pause, a lost response or a late write at each request',
@@ -143,50 +141,28 @@ export function testRecipes(recipes: Recipes, url: string, triesAll: boolean): v
       expect(await damageOf(stage, task, (isWrite) => interruptionsOf(isWrite, triesAll))).toEqual({}),
   );
 
-  it('of a former and a new user of a login, exactly one gets it, wherever each of them pauses', async () => {
-    const [ofFormer, ofNewcomer] = [await proxyTo(url), await proxyTo(url)];
-    const [former, newcomer] = [randomUUID(), randomUUID()];
-    for (let first = 2; first <= 6; first++)
-      for (let second = 2; second <= 7; second++) {
-        const login = randomUUID();
-        for (const each of [login, former]) await recipes(url).assign(former, each);
-        const pause = (proxy: FaultProxy, at: number, id: string) =>
-          interrupt(proxy, 'a pause before', at, () => recipes(proxy.url).assign(id, login));
-        const calls = {
-          former: await pause(ofFormer, first, former),
-          newcomer: await pause(ofNewcomer, second, newcomer),
-        };
-        const results = { former: await calls.former.finish(), newcomer: await calls.newcomer.finish() };
-        const winner = await recipes(url).find(login);
-        expect(winner).toBeDefined();
-        expect(results, `pauses at ${first} and ${second}`).toEqual({
-          former: winner === former,
-          newcomer: winner === newcomer,
-        });
-      }
+  it("a user whose record names another's login does not free it", async () => {
+    const [ada, bob, login] = [randomUUID(), randomUUID(), randomUUID()];
+    await stage.direct.atomic('users').set(bob, { login });
+    await recipes(url).assign(ada, login);
+    await recipes(url).assign(bob, randomUUID());
+    expect(await stage.direct.atomic('logins').get(login)).toBe(ada);
   });
 
-  it('an order that is repeated with other items loses no stock, and an item keeps its other fields', async () => {
-    const [id, jug, bowl] = [randomUUID(), randomUUID(), randomUUID()];
-    const stock = stage.direct.atomic('stock');
-    const crashed = { free: 3, holds: [{ order: id, count: 2, sinceMs: Date.now() }] };
-    await Promise.all([stock.set(jug, crashed), stock.set(bowl, { free: 5, price: 900 })]);
-    const orders = recipes(url);
-    expect(await orders.place(id, { [bowl]: 1 })).toBe(true);
-    expect(await orders.available(jug)).toBe(5);
-    expect(await stock.get(bowl)).toMatchObject({ free: 4, price: 900 });
-    await expect(orders.place(id, { [bowl]: 2 })).rejects.toThrow('other items');
-
-    const other = randomUUID();
-    await stock.set(jug, { free: 3, holds: [{ order: other, count: 2, sinceMs: Date.now() }] });
-    expect(await orders.place(other, { [jug]: 500 })).toBe(false);
-    expect(await orders.available(jug)).toBe(5);
+  it('an order with a used id, an unknown item or a bad count takes nothing', async () => {
+    const [id, tea, orders] = [randomUUID(), randomUUID(), recipes(url)];
+    await stock.set(tea, 5);
+    expect(await orders.place(id, { [tea]: 1 })).toBe(true);
+    expect(await orders.place(id, { [tea]: 2 })).toBe(false);
+    expect(await orders.place(randomUUID(), { [tea]: 1, unknown: 1 })).toBe(false);
+    for (const count of [0, -1, 0.5])
+      await expect(orders.place(randomUUID(), { [tea]: count })).rejects.toThrow('positive integer');
+    expect(await stock.get(tea)).toBe(4);
   });
 
   it('concurrent buyers, who each send their order twice, get exactly the stock', async () => {
     const [cup, tea] = [`cup ${randomUUID()}`, `tea ${randomUUID()}`];
-    for (const [item, count] of Object.entries({ [cup]: 20, [tea]: 5 }))
-      await stage.direct.atomic('stock').increment(item, count, { path: 'free' });
+    await stock.setMany(Object.entries({ [cup]: 20, [tea]: 5 }));
     const [one, other] = [recipes((await proxyTo(url)).url), recipes((await proxyTo(url)).url)];
     const buy = async (id: string): Promise<boolean> => {
       const results = await Promise.all([
@@ -198,16 +174,6 @@ export function testRecipes(recipes: Recipes, url: string, triesAll: boolean): v
     };
     const placed = await Promise.all(Array.from({ length: 8 }, () => buy(randomUUID())));
     expect(placed.filter(Boolean)).toHaveLength(5);
-    expect({ cup: await one.available(cup), tea: await one.available(tea) }).toEqual({ cup: 10, tea: 0 });
-  });
-
-  it('a hold stays until it is overdue, and a count must be a positive integer', async () => {
-    const [proxy, tea] = [await proxyTo(url), randomUUID()];
-    await stage.direct.atomic('stock').increment(tea, 1, { path: 'free' });
-    await interrupt(proxy, 'a crash after', 3, () => recipes(proxy.url).place(randomUUID(), { [tea]: 1 }));
-    expect(await recipes(url).place(randomUUID(), { [tea]: 1 })).toBe(false);
-    for (const count of [0, -1, 0.5])
-      await expect(recipes(url).place(randomUUID(), { [tea]: count })).rejects.toThrow('positive integer');
-    expect(await recipes(url, 0).available(tea)).toBe(1);
+    expect({ cup: await stock.get(cup), tea: await stock.get(tea) }).toEqual({ cup: 10, tea: 0 });
   });
 }

@@ -8,8 +8,8 @@ from typing import Any
 
 from circlet import Circlet
 
-from logins import Logins
-from orders import Orders
+from logins import assign_login
+from orders import place_order
 
 printing = Lock()
 
@@ -19,10 +19,10 @@ def client(url: str) -> Circlet:
     return Circlet(url)
 
 
-def perform(id: int, url: str, method: str, args: list[Any], patience: float = 60_000) -> None:
-    recipe = Logins(client(url)) if hasattr(Logins, method) else Orders(client(url), patience)
+def perform(id: int, url: str, method: str, args: list[Any]) -> None:
+    recipe = assign_login if method == "assign" else place_order
     try:
-        reply = {"id": id, "result": getattr(recipe, method)(*args)}
+        reply = {"id": id, "result": recipe(client(url), *args)}
     except Exception as error:
         reply = {"id": id, "error": {"message": str(error)}}
     with printing:

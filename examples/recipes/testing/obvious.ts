@@ -13,19 +13,19 @@ export async function obviousAssign(circlet: Circlet, id: string, login: string)
 }
 
 export async function obviousPlace(circlet: Circlet, id: string, items: Items): Promise<boolean> {
-  const [stock, orders] = [circlet.atomic('stock'), circlet.atomic<{ placed: boolean }>('orders')];
+  const [stock, orders] = [circlet.atomic('stock'), circlet.atomic('orders')];
   if (await orders.has(id)) return true;
   const taken: [string, number][] = [];
   try {
     for (const [item, count] of Object.entries(items)) {
-      await stock.increment(item, -count, { path: 'free', min: 0 });
+      await stock.increment(item, -count, { min: 0 });
       taken.push([item, count]);
     }
   } catch (error) {
-    for (const [item, count] of taken) await stock.increment(item, count, { path: 'free' });
+    for (const [item, count] of taken) await stock.increment(item, count);
     if ((error as { code?: string }).code === 'out_of_range') return false;
     throw error;
   }
-  await orders.set(id, { placed: true });
+  await orders.set(id, items);
   return true;
 }

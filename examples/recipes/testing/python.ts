@@ -14,10 +14,8 @@ export function pythonRecipes(): Recipes {
         error === undefined ? resolve((result ?? undefined) as T) : reject(new Error(error.message)),
       ),
     );
-  return (url, patience) => ({
+  return (url) => ({
     assign: (...args) => call({ url, method: 'assign', args }),
-    find: (...args) => call({ url, method: 'find', args }),
-    place: (...args) => call({ url, patience, method: 'place', args }),
-    available: (...args) => call({ url, patience, method: 'available', args }),
+    place: (...args) => call({ url, method: 'place', args }),
   });
 }
