@@ -1,5 +1,6 @@
 import { randomBytes, randomInt } from 'node:crypto';
 import type { Target } from './target.ts';
+import { transactionWorkloadsOf } from './transaction-workloads.ts';
 import { type Load, pick, type Sizes, type Workload } from './workloads.ts';
 
 /** A compare-and-set loop manages few increments, so the phase also ends by time. */
@@ -59,6 +60,7 @@ export function atomicWorkloadsOf(sizes: Sizes): readonly Workload[] {
         return { clients, operations, msMax: COUNTER_MS_MAX, run };
       },
     },
+    ...transactionWorkloadsOf(sizes, keysPerClient(sizes)),
   ];
 }
 

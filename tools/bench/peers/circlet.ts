@@ -6,7 +6,7 @@ import { until, untilSucceeds } from '@circlet/cluster/testing/until.ts';
 import type { BenchCluster } from '../runner/cluster.ts';
 import { nameOf } from '../runner/filled-store.ts';
 import { type Client, expectStatus } from '../runner/load.ts';
-import type { AtomicTarget, Target, WatchTarget } from './target.ts';
+import type { AtomicTarget, Target, TransactionTarget, WatchTarget } from './target.ts';
 
 interface BatchResult {
   readonly status: number;
@@ -68,7 +68,7 @@ export async function circletTarget(name: string, cluster: BenchCluster): Promis
           keys.map((key) => ({ op: 'get', bucket: 'bench', key: nameOf(key) })),
         ),
     },
-    atomic: hasAtomic ? atomicTargetOf(http) : undefined,
+    atomic: hasAtomic ? await atomicTargetOf(http) : undefined,
     watches: (await hasWatches(cluster)) ? watchTargetOf(cluster) : undefined,
     async wipeNode() {
       await supervisor.kill(WIPED);
@@ -114,7 +114,8 @@ async function hasAtomicKeys(http: Client): Promise<boolean> {
   return (await http.request(0, 'GET', '/v1/atomic/bench?limit=1')).status !== 404;
 }
 
-function atomicTargetOf(http: Client): AtomicTarget {
+async function atomicTargetOf(http: Client): Promise<AtomicTarget> {
+  const hasTransactions = (await http.request(0, 'GET', '/v1/transaction')).status !== 404;
   const increment = Buffer.from(JSON.stringify({ operations: [{ op: 'increment', path: [], by: 1 }] }));
   const tags = new Map<number, string>();
   const sequences = new Map<number, number>();
@@ -145,6 +146,38 @@ function atomicTargetOf(http: Client): AtomicTarget {
       });
       return (JSON.parse(expectStatus(response, 200).body.toString()) as { readonly counter: number })
         .counter;
+    },
+    transactions: hasTransactions ? transactionTargetOf(http, tags) : undefined,
+  };
+}
+
+function transactionTargetOf(http: Client, tags: Map<number, string>): TransactionTarget {
+  /** Returns the ETag of the written keys. A transaction that has found no turn within its timeout is repeated. */
+  async function commit(client: number, steps: readonly object[]): Promise<string> {
+    const body = Buffer.from(
+      JSON.stringify({ operations: steps.map((step) => ({ bucket: 'bench', ...step })) }),
+    );
+    const response = await http.request(client, 'POST', '/v1/transaction', body, {
+      'content-type': 'application/json',
+    });
+    if (response.status === 429) return await commit(client, steps);
+    return (JSON.parse(expectStatus(response, 200).body.toString()) as { readonly etag: string }).etag;
+  }
+  const conditionOf = (key: number) => (tags.has(key) ? { ifMatch: tags.get(key) } : { ifNoneMatch: '*' });
+  return {
+    async compareAndSet(client, keys, value) {
+      const valueBase64 = value.toString('base64');
+      const puts = keys.map((key) => ({ op: 'put', key: nameOf(key), valueBase64, ...conditionOf(key) }));
+      const etag = await commit(client, puts);
+      for (const key of keys) tags.set(key, etag);
+    },
+    async put(client, names, value) {
+      const puts = names.map((key) => ({ op: 'put', key, valueBase64: value.toString('base64') }));
+      await commit(client, puts);
+    },
+    async increment(client, names) {
+      const patches = names.map((key) => ({ op: 'patch', key, operations: [{ op: 'increment', path: [] }] }));
+      await commit(client, patches);
     },
   };
 }

@@ -11,7 +11,14 @@ import { Agent, fetch } from 'undici';
 import { fillInBatches, nameOf } from '../runner/filled-store.ts';
 import { hedged } from './hedged.ts';
 import { Processes } from './processes.ts';
-import { type AtomicTarget, IMPATIENT_MS, type Target, type WatchTarget, type Writer } from './target.ts';
+import {
+  type AtomicTarget,
+  IMPATIENT_MS,
+  type Target,
+  type TransactionTarget,
+  type WatchTarget,
+  type Writer,
+} from './target.ts';
 
 const PROTO = loadSync(join(import.meta.dirname, 'etcd.proto'), { longs: Number, defaults: true });
 const METHODS: ServiceDefinition = Object.assign(
@@ -306,6 +313,42 @@ function atomicTargetOf(call: Call): AtomicTarget {
         seen.set(client, { revision, count });
         if (current === undefined) return count;
       }
+    },
+    transactions: transactionTargetOf(call, revisions),
+  };
+}
+
+const isAt = (key: Buffer, modRevision = 0) => ({ target: TARGET_MOD_REVISION, key, modRevision });
+
+function transactionTargetOf(call: Call, revisions: Map<number, number>): TransactionTarget {
+  return {
+    async compareAndSet(client, keys, value) {
+      const { succeeded, header } = await call(client, 'Txn', {
+        compare: keys.map((key) => isAt(atomicKeyOf(key), revisions.get(key))),
+        success: keys.map((key) => ({ requestPut: { key: atomicKeyOf(key), value } })),
+      });
+      if (!succeeded) throw new Error('the comparison failed');
+      for (const key of keys) revisions.set(key, header.revision);
+    },
+    async put(client, names, value) {
+      await call(client, 'Txn', {
+        success: names.map((name) => ({ requestPut: { key: Buffer.from(name), value } })),
+      });
+    },
+    // As in etcd's STM, a failed comparison returns the values for the next attempt.
+    async increment(client, names) {
+      const keys = names.map((name) => Buffer.from(name));
+      const reads = keys.map((key) => ({ requestRange: { key } }));
+      let last = await call(client, 'Txn', { success: reads });
+      do {
+        const seen = last.responses.map(({ responseRange }) => responseRange.kvs[0]);
+        const next = seen.map((found) => Buffer.from(String(Number(found?.value.toString() ?? 0) + 1)));
+        last = await call(client, 'Txn', {
+          compare: keys.map((key, i) => isAt(key, seen[i]?.modRevision)),
+          success: keys.map((key, i) => ({ requestPut: { key, value: next[i] } })),
+          failure: reads,
+        });
+      } while (!last.succeeded);
     },
   };
 }

@@ -60,6 +60,16 @@ export interface AtomicTarget {
   get(client: number, key: number): Promise<void>;
   /** Adds 1 to the one counter, and returns its new value. */
   readonly increment?: (client: number) => Promise<number>;
+  /** Undefined if the store has no transactions. */
+  readonly transactions?: TransactionTarget | undefined;
+}
+
+/** Each call changes all its keys in one transaction. */
+export interface TransactionTarget {
+  /** As `AtomicTarget.compareAndSet`, and on the same keys. */
+  compareAndSet(client: number, keys: readonly number[], value: Buffer): Promise<void>;
+  put(client: number, names: readonly string[], value: Buffer): Promise<void>;
+  increment(client: number, names: readonly string[]): Promise<void>;
 }
 
 /** Watches, and the lock that is built on them. */
