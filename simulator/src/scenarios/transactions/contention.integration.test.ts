@@ -62,19 +62,15 @@ describe('contention', () => {
     );
   });
 
-  it('transactions that are slower than the time after which others settle them still commit', () => {
+  it('a transaction that is so slow that waiting writes abort it asks for more time, and commits', () => {
     const cluster = new TransactionStory();
-    cluster.committed('p', { a: put(0), b: put(0) });
-    cluster.world.tap({ kind: 'stepReply' }, { delayMs: 400 });
-    const { commits, failures } = startClients(
-      cluster,
-      3,
-      (client) => incrementing(client === 0 ? ['a', 'b'] : ['b', 'a']),
-      60_000,
-    );
-    cluster.world.until(() => Math.min(...commits) > 0, 40_000);
-    expect([...failures]).toEqual([]);
-    expect(commits).not.toContain(0);
+    const { world } = cluster;
+    world.tap(cluster.step('p', 'commit', 'a'), { delayMs: 700 });
+    const slow = cluster.send('p', { a: increment(), b: put(1) });
+    while (world.until(() => slow.result !== undefined, 100) === undefined)
+      cluster.alone('a').written('q', increment());
+    expect(outcomeOf(cluster.result(slow))).toBe('committed');
+    expect(world.logCount('intent_settled')).toBe(1);
   });
 });
 
@@ -114,13 +110,15 @@ describe('a lock that transactions check all the time', () => {
       lock: { kind: 'lock', token: BigInt(by) },
       [name]: increment(),
     });
-    // A distant coordinator never finds the key free by luck.
+    // Several transactions could take the key while this coordinator's write is on its way.
     world.tap({ from: 'p', kind: 'propose' }, { delayMs: 20 });
     const { commits, failures } = startClients(cluster, 9, (client) => fenced(token, `k${client}`));
     const next = send(cluster, key, 'q', acquire('bob'));
     for (let i = 0; i < 10; i++) {
       world.run(100);
+      const timesBlocked = world.logCount('atomic_blocked');
       expect(send(cluster, key, 'p', { kind: 'renew', holder, ttlSeconds: 5 })()).toMatchObject({ token });
+      expect(world.logCount('atomic_blocked') - timesBlocked).toBeLessThanOrEqual(1);
     }
     expect([...failures]).toEqual([]);
     expect(commits).not.toContain(0);
