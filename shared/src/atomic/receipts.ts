@@ -79,6 +79,14 @@ export function withReceipt(receipts: Uint8Array, receipt: Receipt, endedMs: num
   return writer.finish();
 }
 
+/** Drops the receipts whose time is `endedMs` or earlier. */
+export function withoutEnded(receipts: Uint8Array, endedMs: number): Uint8Array {
+  writer.reset();
+  for (let at = 0; at < receipts.length; at += RECEIPT_BYTES)
+    if (timeAt(receipts, at) > endedMs) writer.bytes(receipts.subarray(at, at + RECEIPT_BYTES));
+  return writer.finish();
+}
+
 /** Returns the receipts with `byMs` added to each time. */
 export function withLaterTimes(receipts: Uint8Array, byMs: number): Uint8Array {
   if (byMs === 0) return receipts;

@@ -1,5 +1,12 @@
 import { type Occasion, type OperationResult, runOperation } from '../atomic/operation.ts';
-import { findReceipt, type Receipt, withReceipt } from '../atomic/receipts.ts';
+import {
+  findReceipt,
+  type Receipt,
+  RECEIPT_BYTES,
+  RECEIPTS_MAX,
+  sortedTimes,
+  withReceipt,
+} from '../atomic/receipts.ts';
 import type { RegisterValue } from '../atomic/register.ts';
 import type { Propose } from '../protocol/coordinator-node/atomic.ts';
 import type { OperationRefusal } from '../protocol/coordinator-node/transaction-step.ts';
@@ -24,6 +31,24 @@ export function record(
 
 const UNCONDITIONAL_DELETE = { action: 'delete', condition: 'none', ifRevision: undefined } as const;
 
+/** Returns how many receipts a commit with so many counters adds to the primary, or else when it will have room. */
+export function roomForCommit(
+  value: RegisterValue,
+  request: Propose,
+  occasion: Occasion,
+  counters: number,
+): { readonly added: number } | { readonly fullForMs: number | undefined } {
+  const { receipts, clockMs } = value;
+  const writers = Array.from({ length: Math.max(1, counters) }, (_, i) => writerAt(occasion, i));
+  const added = writers.filter((writer) => findReceipt(receipts, writer) === undefined).length;
+  const countMax = request.writer === undefined ? RECEIPTS_MAX.lane : RECEIPTS_MAX.numbered;
+  const excess = added === 0 ? 0 : receipts.length / RECEIPT_BYTES + added - countMax;
+  const first = record(value, request, occasion, {});
+  if (excess <= 0) return first.verdict === 'history_full' ? { fullForMs: first.detail } : { added };
+  const lastToEndMs = sortedTimes(receipts)[excess - 1] ?? clockMs;
+  return { fullForMs: Math.max(first.detail ?? 0, lastToEndMs + occasion.receiptMs - clockMs) };
+}
+
 /** A receipt has room for one counter. Each further one gets a copy of it, under a writer derived from its position. */
 export function withCounters(
   receipts: Uint8Array,
@@ -42,7 +67,7 @@ export function counterAt(receipts: Uint8Array, receipt: Receipt, position: numb
 }
 
 /** Writers are hashes, so this one is no likelier to be in use than any other. */
-function writerAt({ writer }: Receipt, position: number): string {
+function writerAt({ writer }: Pick<Receipt, 'writer'>, position: number): string {
   return String.fromCharCode(writer.charCodeAt(0) ^ position) + writer.slice(1);
 }
 

@@ -96,6 +96,23 @@ describe('receipts beside an intent', () => {
     expect(run(nearlyFull, { ...PREPARE, counters: 2 }).verdict).toBe('prepared');
     expect(run(nearlyFull, { ...PREPARE, counters: 3 }).verdict).toBe('history_full');
   });
+
+  it('a full primary serves its own writers and lanes, and a new writer from the time that it names', () => {
+    const step = { ...PREPARE, counters: 2 };
+    const full = after(
+      withReceipts(RECEIPTS_MAX.numbered - 2),
+      step,
+      { ...COMMIT, counters: [1, 2] },
+      { kind: 'apply', mark: ID, revision },
+    );
+    const ofAnother = (clockMs: number, fields: Partial<Propose> = {}) =>
+      runStep({ ...full, clockMs }, { ...PUT, ...fields, step }, { ...OCCASION, writer: 'writer-2' });
+
+    expect(run(full, step, { sequence: 2 }).verdict).toBe('prepared');
+    expect(ofAnother(0, { writer: undefined }).verdict).toBe('prepared');
+    expect(ofAnother(RECEIPT_MS - 1)).toMatchObject({ verdict: 'history_full', detail: 1 });
+    expect(ofAnother(RECEIPT_MS).verdict).toBe('prepared');
+  });
 });
 
 describe('room in a sibling', () => {

@@ -5,14 +5,14 @@ import {
   type OperationResult,
   repeatOf,
 } from '../atomic/operation.ts';
-import { findReceipt, RECEIPT_BYTES, RECEIPTS_MAX, type Refusal } from '../atomic/receipts.ts';
+import { findReceipt, RECEIPT_BYTES, type Refusal, withoutEnded } from '../atomic/receipts.ts';
 import { hasExpired, type RegisterValue, VALUE_HEAD_BYTES_MAX } from '../atomic/register.ts';
 import { nextRevision } from '../atomic/revision.ts';
 import type { Propose } from '../protocol/coordinator-node/atomic.ts';
 import type { OperationRefusal, StepOf } from '../protocol/coordinator-node/transaction-step.ts';
 import { BODY_BYTES_MAX } from '../protocol/limits.ts';
 import { type Intent, INTENT_HEAD_BYTES_MAX } from './intent.ts';
-import { fieldsOfRefusal, record, withCounters } from './receipt.ts';
+import { fieldsOfRefusal, record, roomForCommit, withCounters } from './receipt.ts';
 import { applied, dropped } from './resolve.ts';
 
 export interface StepOccasion extends Occasion {
@@ -83,16 +83,14 @@ function prepare(
     write: change && { ...change, revision: nextRevision(value.revision, occasion.leastRevision) },
     commit: undefined,
   };
-  const prepared = { ...value, intent };
+  // If only transactions use the key, nothing else would make room.
+  const receipts = withoutEnded(value.receipts, value.clockMs - occasion.receiptMs);
+  const prepared = { ...value, receipts, intent };
 
   // Nothing else adds to the key until the commit, so that has room if it has now.
-  const committed = getsReceipt ? record(prepared, request, occasion, {}) : undefined;
-  if (committed?.verdict === 'history_full') return { ...committed, value };
-  const further = getsReceipt ? Math.max(0, step.counters - 1) : 0;
-  const receipts =
-    Math.max(value.receipts.length, committed?.value.receipts.length ?? 0) / RECEIPT_BYTES + further;
-  if (further > 0 && receipts > RECEIPTS_MAX.numbered) return { verdict: 'history_full', value };
-  if (receipts * RECEIPT_BYTES + (getsReceipt ? step.listBytes : 0) > roomIn(prepared))
+  const room = getsReceipt ? roomForCommit(prepared, request, occasion, step.counters) : { added: 0 };
+  if ('fullForMs' in room) return { verdict: 'history_full', value, detail: room.fullForMs };
+  if (receipts.length + room.added * RECEIPT_BYTES + (getsReceipt ? step.listBytes : 0) > roomIn(prepared))
     return refuse('value_too_large', contentBytes(prepared));
   return { verdict: 'prepared', value: prepared };
 }
