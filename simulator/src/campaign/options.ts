@@ -43,7 +43,7 @@ The same seed on the same code gives exactly the same run.
 
 a campaign (without --seed, --plan or --bench)
   --seeds N       how many seeds (${SEEDS_DEFAULT}; with --seconds, as many as fit)
-  --from S        the first seed (1)
+  --from S        the first seed (1); from 1000000000 on, every seed has transactions
   --seconds T     start no more seeds after T seconds
   --jobs J        worker processes (one per CPU: ${availableParallelism()})
   --ledger FILE   record finished seeds here and skip those already in it (one file per code version in simulator/ledger)

@@ -9,6 +9,7 @@ export const REPLIES: readonly MessageKind[] = [
   'mergeReply',
   'readReply',
   'proposeReply',
+  'stepReply',
   'voteReply',
 ];
 

@@ -2,8 +2,22 @@ import type { MessageKind } from '@circlet/shared/protocol/message.ts';
 import { PairMap } from '../world/pair-map.ts';
 import type { Frame } from '../world/tap.ts';
 
-export const WRITE_REQUESTS: readonly MessageKind[] = ['lead', 'merge', 'propose', 'proposeTtl', 'vote'];
-const ENDINGS: readonly MessageKind[] = ['leadReply', 'mergeReply', 'proposeReply', 'voteReply', 'refused'];
+export const WRITE_REQUESTS: readonly MessageKind[] = [
+  'lead',
+  'merge',
+  'propose',
+  'proposeTtl',
+  'proposeStep',
+  'vote',
+];
+const ENDINGS: readonly MessageKind[] = [
+  'leadReply',
+  'mergeReply',
+  'proposeReply',
+  'stepReply',
+  'voteReply',
+  'refused',
+];
 /** A coordinator has forgotten a request by then. */
 const REMEMBERED_MS = 62_000;
 

@@ -189,7 +189,10 @@ export class DiskFaults {
       this.watch.refills.onEarlyReply(pod);
       return true;
     };
-    this.world.tap({ from: pod, kind: ['readReply', 'proposeReply', 'voteReply'], where }, 'watch');
+    this.world.tap(
+      { from: pod, kind: ['readReply', 'proposeReply', 'stepReply', 'voteReply'], where },
+      'watch',
+    );
   }
 
   /**

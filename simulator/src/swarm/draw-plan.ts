@@ -7,6 +7,7 @@ import { changesReplicas, drawFoundingReplicas, drawResizes } from './draw-resiz
 import { drawLargeCluster, drawZoneOutages } from './draw-zones.ts';
 import { drawLocks } from './locks/draw-locks.ts';
 import type { BucketWorkload, ClientStep, FaultStep, Network, Plan, Shape, Verb } from './plan.ts';
+import { drawTransactions, hasTransactions } from './transactions/draw-transactions.ts';
 import { drawVariables } from './variables/draw-variables.ts';
 import { withWatchers } from './watch/draw-watchers.ts';
 
@@ -71,7 +72,9 @@ export function drawUnwatchedPlan(seed: number): Plan {
   ];
   const untouched = drawAtomic(new Draw(seed ^ 0xa703c), shape, workload.busyMs, allFaults);
   const touched = withTouchedKey(new Draw(seed ^ 0xa70e1), shape, workload.busyMs, untouched);
-  const atomic = withShortReceipts(new Draw(seed ^ 0x5ec1d), touched, allFaults);
+  const atomic = hasTransactions(seed)
+    ? drawTransactions(new Draw(seed ^ 0x7a25ac), shape, workload.busyMs, allFaults)
+    : withShortReceipts(new Draw(seed ^ 0x5ec1d), touched, allFaults);
   const steps = [...operations, ...allFaults, ...(atomic?.steps ?? [])].toSorted((a, b) => a.atMs - b.atMs);
   const network = { ...drawNetwork(draw), ...theme.network?.(draw) };
   const buckets = drawBuckets(new Draw(seed ^ 0xb0c4e7), workload.busyMs);

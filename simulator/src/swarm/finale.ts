@@ -18,6 +18,7 @@ import type { Clients } from './clients.ts';
 import type { Faults } from './faults.ts';
 import type { PlanKey } from './operation.ts';
 import { elementsOf, unionOf } from './set-value.ts';
+import type { TransactionRun } from './transactions/run.ts';
 import type { Watchers } from './watch/watchers.ts';
 
 export interface FinaleOptions {
@@ -28,6 +29,7 @@ export interface FinaleOptions {
   readonly keys: readonly PlanKey[];
   readonly atomicKeys: readonly AtomicLedger[];
   readonly atomic: AtomicFinale;
+  readonly transactions: TransactionRun | undefined;
   readonly watchers: Watchers;
   readonly repair: RepairOptions | undefined;
   /** Whether to spend the time to check that anti-entropy goes quiet once owners are equal. */
@@ -90,12 +92,13 @@ export class Finale {
    * all owners were equal.
    */
   play(): number {
-    const { story, faults, atomic, watchers } = this.options;
+    const { story, faults, atomic, transactions, watchers } = this.options;
     const { keys } = this;
     const { world } = story;
     const startMs = world.nowMs;
     faults.restartAll();
     this.settle();
+    transactions?.awaitSettled();
     atomic.resolve();
     const [first] = keys;
     const { repair, lateCorruption } = this.options;
@@ -114,9 +117,11 @@ export class Finale {
     }
     if (keys.some(({ key }) => this.authoritative(key).length < this.owners(key).length))
       this.repairByReading();
+    transactions?.awaitSettled();
     for (const key of this.options.keys) this.checkWrites(key);
     for (const key of keys) this.checkOwners(key);
     watchers.checkCaughtUp();
+    transactions?.finish();
     atomic.play();
     watchers.checkCaughtUp();
     const stray = this.strayRows();

@@ -63,6 +63,8 @@ export interface Shape {
   readonly keys: number;
   /** The number of atomic keys, which are in addition to `keys`. */
   readonly atomicKeys?: number;
+  /** Whether transactions change the atomic keys, which then have the roles in `transactions/keys.ts`. */
+  readonly hasTransactions?: boolean;
   /** How long receipts are kept, if so briefly that deleted atomic keys are reaped within the run. */
   readonly receiptMs?: number;
   readonly clients: number;
@@ -120,7 +122,7 @@ export interface Network {
   readonly delayMs: number;
 }
 
-export type Step = ClientStep | AtomicStep | WatchStep | FaultStep;
+export type Step = ClientStep | AtomicStep | TransactionStep | WatchStep | FaultStep;
 
 // ---- client operations ----
 
@@ -236,6 +238,41 @@ export interface AtomicStep {
   /** The part of that time which the client leaves for an attempt to arrive, and in which it therefore sends none. */
   readonly arrivalMs?: number;
   readonly ttlSeconds?: number;
+}
+
+// ---- transactions ----
+
+export type LockVerb = 'acquire' | 'renew' | 'release';
+
+export type TransactionVerb =
+  /** Reads all three keys at one moment. */
+  | 'read'
+  /** Moves an amount between two accounts, or from one to two. */
+  | 'transfer'
+  | 'spread'
+  /** Reads an account, deletes it, and gives its balance to another. */
+  | 'close'
+  /** Puts or deletes two keys. */
+  | 'write'
+  | 'free'
+  /** Puts a key, and creates another that must be absent. `rename` also deletes a third. */
+  | 'claim'
+  | 'rename'
+  /** Reads two keys, and writes one if neither has changed. */
+  | 'skew'
+  /** Writes a key, and checks a token of the lock. */
+  | 'fenced'
+  | LockVerb;
+
+export interface TransactionStep
+  extends Pick<
+    AtomicStep,
+    'atMs' | 'id' | 'writer' | 'via' | 'timeoutMs' | 'retries' | 'repeatMs' | 'ttlSeconds'
+  > {
+  readonly kind: 'transaction';
+  readonly verb: TransactionVerb;
+  /** Three keys, of which the verb takes the first ones. */
+  readonly atomicKeys: readonly number[];
 }
 
 // ---- watchers ----

@@ -31,6 +31,7 @@ import type { ClientsOptions, PlanKey } from './operation.ts';
 import type { Outcome } from './outcome.ts';
 import type { Plan } from './plan.ts';
 import { narrateCopies } from './narrate-copies.ts';
+import { TransactionRun } from './transactions/run.ts';
 import { Watchers } from './watch/watchers.ts';
 
 export interface RunOptions {
@@ -99,6 +100,7 @@ class Run {
   private readonly clients: Clients | undefined;
   private readonly atomicClients: AtomicClients | undefined;
   private readonly atomicKeys: readonly AtomicLedger[];
+  private readonly transactions: TransactionRun | undefined;
   private readonly watchers: Watchers | undefined;
   private readonly faults: Faults | undefined;
   private convergedMs = 0;
@@ -171,16 +173,19 @@ class Run {
     const observe = (match: Match, onMessage: (message: Message, frame: Frame) => void) =>
       world.tap({ ...match, where: (message, frame) => (onMessage(message, frame), false) }, 'watch');
     observe(
-      { from: world.coordinators, kind: ['lead', 'merge', 'read', 'propose', 'proposeTtl', 'vote'] },
+      {
+        from: world.coordinators,
+        kind: ['lead', 'merge', 'read', 'propose', 'proposeTtl', 'proposeStep', 'vote'],
+      },
       (message, frame) => bus.fromCoordinator(message, frame),
     );
     observe({ to: world.coordinators, kind: REPLIES }, (message, frame) => bus.toCoordinator(message, frame));
     if (this.atomicKeys.length > 0) {
       const voters = new Voters(watch, (invariant, what) => this.blame(invariant, what));
-      observe({ kind: ['propose', 'proposeTtl', 'vote'] }, (message, frame) =>
+      observe({ kind: ['propose', 'proposeTtl', 'proposeStep', 'vote'] }, (message, frame) =>
         voters.fromCoordinator(message, frame, world.nowMs),
       );
-      observe({ kind: ['proposeReply', 'voteReply'] }, (message, frame) =>
+      observe({ kind: ['proposeReply', 'stepReply', 'voteReply'] }, (message, frame) =>
         voters.toCoordinator(message, frame),
       );
     }
@@ -232,6 +237,8 @@ class Run {
     };
     this.clients = new Clients(clientsOptions);
     this.atomicClients = new AtomicClients(clientsOptions, this.atomicKeys);
+    if (shape.hasTransactions)
+      this.transactions = new TransactionRun(clientsOptions, this.atomicClients, ticks);
     this.watchers = new Watchers(clientsOptions, this.atomicKeys);
     this.play(
       clientsOptions,
@@ -240,7 +247,8 @@ class Run {
       this.watchers,
       () => options.script?.(clientsOptions),
     );
-    for (const ledger of this.atomicKeys) ledger.check();
+    if (this.transactions !== undefined) this.transactions.checkHistory();
+    else for (const ledger of this.atomicKeys) ledger.check();
   }
 
   /**
@@ -322,6 +330,7 @@ class Run {
         keys: this.keys,
         atomicKeys: this.atomicKeys,
         atomic,
+        transactions: this.transactions,
         watchers,
         repair: this.plan.shape.repair,
         checksQuiescence: this.plan.seed % 3 === 0,
@@ -352,6 +361,7 @@ class Run {
       this.playFrom(first + 1, startMs, world, clients, faults);
       if (step.kind === 'client') clients.act(step);
       else if (step.kind === 'atomic') this.atomicClients?.act(step);
+      else if (step.kind === 'transaction') this.transactions?.clients.act(step);
       else if (step.kind === 'watch') this.watchers?.act(step);
       else faults.act(step, startMs);
     });

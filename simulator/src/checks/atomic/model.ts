@@ -17,7 +17,7 @@ export type Edit = { readonly path: readonly string[] } & (
 );
 
 export type Command = {
-  /** `absent`, `*` for any live value, or the ETag that the value must have. */
+  /** `absent`, `*` for any live value, or the ETag or revision that the value must have. */
   readonly condition?: string;
 } & (
   | {
@@ -49,10 +49,14 @@ export interface Effect {
 /** Returns what a command does to a key whose `content` is undefined if it is absent. */
 export function effectOf(
   command: Command,
-  { content, etag }: { readonly content: string | undefined; readonly etag: string | undefined },
+  {
+    content,
+    etag,
+    revision,
+  }: { readonly content: string | undefined; readonly etag: string | undefined; readonly revision?: bigint },
 ): Effect | Refusal {
   const { condition } = command;
-  const accepted = content === undefined ? ['absent'] : ['*', etag];
+  const accepted = content === undefined ? ['absent'] : ['*', etag, revision?.toString()];
   if (condition !== undefined && !accepted.includes(condition)) return 'precondition_failed';
   if (command.kind === 'delete') return { content: undefined, counter: undefined };
   if (command.kind === 'touch')

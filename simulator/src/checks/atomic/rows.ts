@@ -153,8 +153,8 @@ export class AtomicRows {
 }
 
 /** A version without an ETag matches any value of its revision. */
-function isAtOrAfter({ value }: StoredVote, version: Version): boolean {
+function isAtOrAfter({ value, hasIntent }: StoredVote, version: Version): boolean {
   const revision = value?.revision ?? 0n;
-  if (revision !== version.revision) return revision > version.revision;
+  if (revision !== version.revision) return revision > version.revision || hasIntent === true;
   return version.etag === undefined || version.etag === value?.etag;
 }

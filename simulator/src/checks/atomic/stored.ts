@@ -4,6 +4,7 @@ import { type Ballot, compareBallots } from '@circlet/shared/atomic/ballot.ts';
 import { registerOf, valueOf } from '@circlet/shared/atomic/register.ts';
 import { revisionNumber } from '@circlet/shared/atomic/revision.ts';
 import { emptyState, type KeyState, type Sibling } from '@circlet/shared/causality/key-state.ts';
+import { resolved } from '@circlet/shared/transaction/resolve.ts';
 import { etagOfTag } from '@circlet/coordinator/core/atomic/etag.ts';
 import { canonical, type Json } from './model.ts';
 
@@ -14,6 +15,8 @@ export interface StoredVote {
   readonly counter: number;
   /** Undefined for a claim. */
   readonly value: StoredValue | undefined;
+  /** Whether the value has an intent, which a commit on another key may have made the key's value. */
+  readonly hasIntent?: boolean;
 }
 
 export interface StoredValue {
@@ -29,14 +32,16 @@ export function voteOf(sibling: Sibling, generation: string): StoredVote {
   const ballot = must(register.top, 'a sibling is a claim or a value');
   const { counter } = must(sibling.dots[0], 'a sibling has a dot');
   if (ballot.isClaim) return { ballot, counter, value: undefined };
-  const { revision, tag, content } = valueOf(register);
+  const stored = valueOf(register);
+  // A primary holds its own commit.
+  const { revision, tag, content } = resolved(stored, stored);
   const value = {
     revision: revisionNumber(revision),
     etag: etagOfTag(tag),
     content: content && contentOf(content.body),
     expiresAtMs: content?.expiresAtMs,
   };
-  return { ballot, counter, value };
+  return { ballot, counter, value, hasIntent: stored.intent !== undefined };
 }
 
 export function compareVotes(a: StoredVote, b: StoredVote): number {

@@ -31,7 +31,13 @@ export class Voters {
   }
 
   fromCoordinator(message: Message, { to, header }: Frame, nowMs: number): void {
-    if (message.kind !== 'propose' && message.kind !== 'proposeTtl' && message.kind !== 'vote') return;
+    if (
+      message.kind !== 'propose' &&
+      message.kind !== 'proposeTtl' &&
+      message.kind !== 'proposeStep' &&
+      message.kind !== 'vote'
+    )
+      return;
     const { key, id } = message;
     const promised = this.topOf(this.watch.copies.rowOf(to, key)?.state);
     const proposed = message.kind === 'vote' ? this.topOf(decodeState(message.state)) : undefined;
@@ -59,7 +65,8 @@ export class Voters {
 
 /** Returns whether a reply counts towards a majority. A lead's reply is its own vote. */
 export function isVote(message: Message): boolean {
-  return message.kind === 'proposeReply' || (message.kind === 'voteReply' && message.verdict === 'granted');
+  if (message.kind === 'voteReply') return message.verdict === 'granted';
+  return message.kind === 'proposeReply' || message.kind === 'stepReply';
 }
 
 /** Returns whether a reply counts towards a majority or a read quorum. */

@@ -33,7 +33,7 @@ export class AtomicClients {
   constructor(options: ClientsOptions, ledgers: readonly AtomicLedger[]) {
     this.options = options;
     this.ledgers = ledgers;
-    this.calls = new AtomicCalls(options);
+    this.calls = new AtomicCalls(options, ledgers);
   }
 
   act(step: AtomicStep, done: (answer: Answer) => void = () => undefined): void {

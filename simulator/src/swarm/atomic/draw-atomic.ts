@@ -1,10 +1,10 @@
 import { RECEIPT_MS } from '@circlet/shared/atomic/receipts.ts';
 import type { Draw } from '../draw.ts';
-import type { AtomicStep, AtomicVerb, FaultStep, Shape } from '../plan.ts';
+import type { AtomicStep, AtomicVerb, FaultStep, Shape, TransactionStep } from '../plan.ts';
 
 export interface AtomicPart {
-  readonly shape: Pick<Shape, 'atomicKeys' | 'receiptMs'>;
-  readonly steps: readonly (AtomicStep | FaultStep)[];
+  readonly shape: Pick<Shape, 'atomicKeys' | 'hasTransactions' | 'receiptMs'>;
+  readonly steps: readonly (AtomicStep | TransactionStep | FaultStep)[];
 }
 
 /** The workloads for one key. Repeating a verb raises its weight. */
@@ -35,7 +35,7 @@ const TOUCHED: readonly AtomicVerb[] = [
 ];
 
 /** The faults that change who may vote. Bursts gather around them. */
-const TURNING_POINTS: ReadonlySet<FaultStep['fault']> = new Set([
+export const TURNING_POINTS: ReadonlySet<FaultStep['fault']> = new Set([
   'wipe',
   'change',
   'resize',
@@ -47,7 +47,7 @@ const TURNING_POINTS: ReadonlySet<FaultStep['fault']> = new Set([
 const WAVE_MS = 3_000;
 
 /** Longer than any fault of a seed with reap rounds delays a retry. */
-const SHORT_RECEIPT_MS = 90_000;
+export const SHORT_RECEIPT_MS = 90_000;
 
 interface Workload {
   readonly shape: Shape;
@@ -180,7 +180,7 @@ function drawReapedKey(
   return [...early, ...late].map(({ verb, atMs }) => ({ ...drawStep(draw, workload, key, atMs), verb }));
 }
 
-function drawScramble(draw: Draw, atMs: number, forMs: number): FaultStep {
+export function drawScramble(draw: Draw, atMs: number, forMs: number): FaultStep {
   return {
     kind: 'fault',
     atMs,
@@ -192,7 +192,12 @@ function drawScramble(draw: Draw, atMs: number, forMs: number): FaultStep {
   };
 }
 
-function drawStep(draw: Draw, workload: Workload, atomicKey: number, atMs: number): Omit<AtomicStep, 'id'> {
+export function drawStep(
+  draw: Draw,
+  workload: Workload,
+  atomicKey: number,
+  atMs: number,
+): Omit<AtomicStep, 'id'> {
   const { shape } = workload;
   const isKeyed = draw.chance(workload.keyed);
   return {

@@ -5,7 +5,16 @@ import type { World } from '../../world/world.ts';
 import { Draw } from '../draw.ts';
 import type { Fault } from '../plan.ts';
 
-const KINDS: readonly MessageKind[] = ['propose', 'proposeTtl', 'proposeReply', 'vote', 'voteReply', 'read'];
+const KINDS: readonly MessageKind[] = [
+  'propose',
+  'proposeTtl',
+  'proposeStep',
+  'proposeReply',
+  'stepReply',
+  'vote',
+  'voteReply',
+  'read',
+];
 const FATES: readonly TapAction[] = ['drop', { delayMs: 30 }, { delayMs: 300 }, { delayMs: 900 }];
 
 /**

@@ -1,5 +1,6 @@
 import type { WatchChange } from '@circlet/coordinator/core/watch/contract.ts';
 import { isAtomicKey } from '@circlet/shared/atomic/key.ts';
+import { hasIntent } from '@circlet/shared/atomic/register.ts';
 import { asOf } from '@circlet/shared/causality/expiry.ts';
 import { emptyState, type KeyState, liveSiblings } from '@circlet/shared/causality/key-state.ts';
 import { expiryOf } from '@circlet/shared/causality/ttl.ts';
@@ -116,9 +117,10 @@ export class CopyChecks {
     return calm?.isSettled === true && [...story.world.storage, ...story.world.coordinators].every(calm.isUp);
   }
 
-  /** Returns undefined unless all owners are equal, and no hint is on its way to them. */
+  /** Returns undefined unless all owners are equal, and no hint or intent is about to change them. */
   private digestOf({ key }: AnyKey): string | undefined {
     const { copies, topologies } = this.options.watch;
+    if (isAtomicKey(key) && copies.merged(key)?.siblings.some(hasIntent)) return undefined;
     const digests = new Set(copies.ownersOf(key).map((owner) => copies.rowOf(owner, key)?.digest ?? ''));
     const hasHint = [...copies.disks.values()].some(({ hints }) => hints.has(latin1(key)));
     return digests.size > 1 || hasHint || topologies.isMoving ? undefined : [...digests][0];

@@ -2,7 +2,7 @@ import type { WatchChange } from '@circlet/coordinator/core/watch/contract.ts';
 import { liveSiblings } from '@circlet/shared/causality/key-state.ts';
 import { equalBytes, latin1 } from '@circlet/shared/codec/bytes.ts';
 import type { Message } from '@circlet/shared/protocol/message.ts';
-import { describeRevision } from '../../checks/atomic/history.ts';
+import { describeRevision, type Found, type Version } from '../../checks/atomic/history.ts';
 import type { AtomicLedger } from '../../checks/atomic/ledger.ts';
 import { contentOf } from '../../checks/atomic/stored.ts';
 import { valueOf } from '../../scenarios/story.ts';
@@ -66,7 +66,7 @@ export class EventChecks {
     result: Exclude<WatchChange['result'], { readonly kind: 'read' }>,
   ): void {
     const { blame } = this.options;
-    if (result.kind === 'found' && !ledger.wasStored({ ...result, content: contentOf(result.body) }))
+    if (result.kind === 'found' && !this.wasWritten(ledger, { ...result, content: contentOf(result.body) }))
       blame('I17', `${name} got a value of ${ledger.name} that nobody wrote`);
     const { revision } = result;
     const revisions = this.revisions.get(watcher);
@@ -78,6 +78,14 @@ export class EventChecks {
         `${name} got ${ledger.name} at ${describeRevision(revision)} after ${describeRevision(before)}`,
       );
     revisions?.set(ledger, revision);
+  }
+
+  /** A transaction's write counts from its commit, which stores its revision and ETag only on the primary. */
+  private wasWritten(ledger: AtomicLedger, version: Found): boolean {
+    if (ledger.wasStored(version)) return true;
+    const isCommit = (each: Version) =>
+      'etag' in each && each.etag === version.etag && each.revision === version.revision;
+    return this.atomicKeys.some((other) => other !== ledger && other.history.versions.some(isCommit));
   }
 
   /** A watcher's read expires a value as a client's get does, but is not in the key's history. */

@@ -1,0 +1,95 @@
+import { hasIntent } from '@circlet/shared/atomic/register.ts';
+import { equalBytes } from '@circlet/shared/codec/bytes.ts';
+import type { Message } from '@circlet/shared/protocol/message.ts';
+import type { Ticks } from '../../checks/atomic/history.ts';
+import type { AtomicLedger } from '../../checks/atomic/ledger.ts';
+import { jointHistoryUntil, type TransactionAnswer } from '../../checks/transactions/history.ts';
+import { whyNotSerializable } from '../../checks/transactions/serializability.ts';
+import type { AtomicClients } from '../atomic/clients.ts';
+import type { ClientsOptions } from '../operation.ts';
+import type { TransactionVerb } from '../plan.ts';
+import { TransactionClients } from './clients.ts';
+import { ACCOUNTS, LOCK, NAMES } from './keys.ts';
+
+const QUIET_MS = 60_000;
+const POLL_MS = 50;
+const TIMEOUT_MS = 4_000;
+/** Above the ids of the plan, and of `AtomicFinale`. */
+const FIRST_ID = 200_000;
+
+/** The transactions of one run, and their checks at its end (invariants 20 and 21). */
+export class TransactionRun {
+  readonly clients: TransactionClients;
+  private readonly options: ClientsOptions;
+  private readonly ledgers: readonly AtomicLedger[];
+  private id = FIRST_ID;
+
+  constructor(options: ClientsOptions, { ledgers, calls }: AtomicClients, ticks: Ticks) {
+    this.options = options;
+    this.ledgers = ledgers;
+    this.clients = new TransactionClients(options, ledgers, calls, ticks);
+    // The get of a sweep expires a value as a client's does, but is not in the history.
+    const where = (message: Message) => {
+      if (message.kind === 'propose' && message.action === 'get')
+        ledgers.find(({ key }) => equalBytes(key, message.key))?.mayExpireBy(message.atMs);
+      return false;
+    };
+    options.story.world.tap({ from: options.story.world.coordinators, kind: 'propose', where }, 'watch');
+  }
+
+  /** Checks that all intents go without a request. An intent may need an owner whose row is still being repaired. */
+  awaitSettled(): void {
+    const { story, watch, blame } = this.options;
+    const { world } = story;
+    const held = () =>
+      this.ledgers.find(({ key }) =>
+        watch.copies
+          .ownersOf(key)
+          .some((owner) => watch.copies.rowOf(owner, key)?.state.siblings.some(hasIntent)),
+      );
+    const startMs = world.nowMs;
+    while (held() !== undefined && world.nowMs < startMs + QUIET_MS) world.run(POLL_MS);
+    const isRepairing = this.ledgers.some(({ key }) => watch.corruptRows.wasAnySuspectSince(key, startMs));
+    if (held() !== undefined && !isRepairing)
+      blame('I21', `${held()?.name} still has an intent after a quiet minute`);
+  }
+
+  /** Checks that the keys can be read and written once every owner is authoritative. */
+  finish(): void {
+    this.expect('read', NAMES);
+    this.expect('write', NAMES);
+    this.expect('close', ACCOUNTS);
+    this.awaitSettled();
+  }
+
+  /** A loss that excuses one key can leave half a transaction, so it ends the history of all. */
+  checkHistory(): void {
+    const history = {
+      keys: this.ledgers.slice(0, LOCK).map((ledger) => ledger.history),
+      transactions: this.clients.history,
+    };
+    const endTick = Math.min(...this.ledgers.flatMap(({ excused }) => excused?.tick ?? []));
+    const why = whyNotSerializable(jointHistoryUntil(history, endTick));
+    if (why !== undefined) this.options.blame('I20', why);
+  }
+
+  private expect(verb: TransactionVerb, atomicKeys: readonly number[]): void {
+    const id = this.id++;
+    let answer: TransactionAnswer | undefined;
+    const step = {
+      kind: 'transaction',
+      atMs: 0,
+      id,
+      writer: 9,
+      via: id,
+      verb,
+      atomicKeys,
+      timeoutMs: TIMEOUT_MS,
+      retries: 1,
+    } as const;
+    this.clients.act(step, (received) => (answer = received));
+    this.options.story.world.until(() => answer !== undefined, QUIET_MS);
+    if (answer?.kind !== 'done' && answer?.kind !== 'refused')
+      this.options.blame('I21', `a transaction (${verb}) failed, long after all faults`);
+  }
+}
