@@ -17,6 +17,7 @@ import { must } from '@circlet/shared/assert.ts';
 import { sipKey } from '@circlet/shared/hash/siphash.ts';
 import type { LogEvent } from '@circlet/shared/host/machine.ts';
 import { Prng } from '@circlet/shared/prng.ts';
+import type { FrameHeader } from '@circlet/shared/protocol/frame.ts';
 import type { Message } from '@circlet/shared/protocol/message.ts';
 import { decodeTopology, type Member, Ring, type Topology } from '@circlet/shared/ring/topology.ts';
 import type { StorageNode } from '@circlet/storage/core/node.ts';
@@ -500,8 +501,14 @@ export class World {
     const { topology, digest } = new Ring(decodeTopology(document), this.clusterKey);
     const identity = { ...identityOf('coordinator', 'p', this.random), cluster: CLUSTER_MARK };
     const from = { ...identity, toBoot: undefined, number: 0, epoch: topology.epoch, topology: digest };
-    process.run(() => host.deliver({ kind: 'message', from, message }));
+    this.deliver(node, from, message);
     return true;
+  }
+
+  /** Hands a message to a node's machine, past the host's filter for duplicate frames. */
+  deliver(node: string, from: FrameHeader, message: Message): void {
+    const { process, host } = this.storagePod(node);
+    process?.run(() => host?.deliver({ kind: 'message', from, message }));
   }
 
   /** The newest topology on any disk. */

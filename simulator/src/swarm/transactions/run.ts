@@ -58,6 +58,8 @@ export class TransactionRun {
   finish(): void {
     this.expect('read', NAMES);
     this.expect('write', NAMES);
+    // A transaction counts towards its coordinator's limit until it is applied.
+    this.awaitSettled();
     this.expect('close', ACCOUNTS);
     this.awaitSettled();
   }
