@@ -5,7 +5,7 @@ from base64 import b64decode
 from io import BytesIO
 
 from circlet_client import Client, models
-from circlet_client.api.atomic import get_atomic, patch_atomic, put_atomic
+from circlet_client.api.atomic import get_atomic, patch_atomic, put_atomic, snapshot, transaction
 from circlet_client.api.objects import batch, get_object, head_object, list_keys, put_object
 from circlet_client.types import File
 
@@ -55,6 +55,14 @@ put("hits", b"40", put_atomic)
 patch = models.Patch([models.IncrementOperation(path=[], by=2)])
 expect("increment", patch_atomic.sync(BUCKET, "hits", client=client, body=patch).counter, 42)
 expect("get of a counter", get("hits", get_atomic).payload.read(), b"42")
+
+steps = [
+    models.TransactionPut(bucket=BUCKET, key="order", value={"tea": 1}, if_none_match="*"),
+    models.TransactionPatch(bucket=BUCKET, key="hits", operations=patch.operations),
+]
+expect("transaction", transaction.sync(client=client, body=models.Transaction(steps)).results[1].counter, 44)
+keys = models.Snapshot([models.SnapshotKey(BUCKET, key) for key in ("order", "missing")])
+expect("snapshot", [each.status for each in snapshot.sync(client=client, body=keys).results], [200, 404])
 
 later = models.Problem.from_dict({**get("missing").to_dict(), "code": "of_a_later_release"})
 expect("unknown problem code", later.code, "of_a_later_release")

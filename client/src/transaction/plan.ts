@@ -141,8 +141,8 @@ function jsonOf({ bucket, key }: Named, check: Check | undefined, write: Write |
   if (write !== undefined && check?.lockToken !== undefined) throw invalidParameter(LOCK_ALONE);
   const head = { op: write?.op ?? 'check', bucket, key, ...(check && conditionOf(check)) };
   if (write === undefined || write.op === 'delete') return JSON.stringify(head);
-  const seconds = write.ttl.ttlSeconds ?? write.target.options.ttlSeconds;
   // A count may be given as digits.
+  const seconds: unknown = write.ttl.ttlSeconds ?? write.target.options.ttlSeconds;
   const ttl = { ttlSeconds: seconds === undefined ? undefined : Number(seconds), keepTtl: write.ttl.keepTtl };
   if (write.op === 'patch')
     return `${JSON.stringify({ ...head, ...ttl }).slice(0, -1)},"operations":[${write.operations.join(',')}]}`;

@@ -155,6 +155,8 @@ describe('a transaction', () => {
     expect(() => tx.check(near, 'a', 5 as never)).toThrow('not the value itself');
     expect(() => tx.set(near, 'a', 1, { ifMatch: '*' } as never)).toThrow('no option "ifMatch"');
     expect(() => tx.increment(near, 'a', -1, { min: 0 }).delete(near, 'a')).toThrow('cannot both');
+    // @ts-expect-error A value does not widen the type of its handle.
+    expect(() => tx.set(near, 'a', [1].at(1))).toThrow('Cannot store');
     const numbers = client.atomic('b', { schema: z.number() });
     // @ts-expect-error The handle's type applies too.
     await expect(tx.set(numbers, 'a', 'one').commit()).rejects.toMatchObject({

@@ -27,8 +27,10 @@ export interface TransactionSteps {
   checkLock(lock: Lock): this;
   /** The same for a lock that another process holds, by its fencing token. */
   checkLock(bucket: AnyAtomicBucket, key: string, token: bigint): this;
+  // oxlint-disable-next-line typescript/no-unnecessary-type-parameters -- without V, a value could widen T
   set<T, V extends T = T>(bucket: AtomicBucket<T>, key: string, value: V, options?: TtlOptions): this;
   /** Like `set`, and requires that the key has no value. */
+  // oxlint-disable-next-line typescript/no-unnecessary-type-parameters -- without V, a value could widen T
   create<T, V extends T = T>(bucket: AtomicBucket<T>, key: string, value: V, options?: TtlOptions): this;
   delete(bucket: AnyAtomicBucket, key: string): this;
   /** Adds `by`, 1 by default. A result beyond `min` or `max` fails the transaction with `out_of_range`. */

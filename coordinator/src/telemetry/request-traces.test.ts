@@ -8,6 +8,7 @@ import { beforeEach, describe, expect, it, vi } from 'vitest';
 import type { OperationReport, SentRequest, OperationEvent } from '../core/rpc/report.ts';
 import type { OutgoingRequest } from '../core/rpc/operation.ts';
 import { RequestTraces } from './request-traces.ts';
+import { addAttempts, traceOf } from './transaction-spans.ts';
 
 const exporter = new InMemorySpanExporter();
 const provider = new TracerProvider({
@@ -195,5 +196,22 @@ describe('request traces', () => {
     expect(spans()).toHaveLength(2);
     const times: readonly HrTime[] = exporter.getFinishedSpans().map(({ endTime }) => endTime);
     expect(times.every(([seconds]) => seconds > 0)).toBe(true);
+  });
+});
+
+describe('a transaction', () => {
+  it('names the span of each step', () => {
+    emit({ type: 'begun', report: { ...report, step: { name: 'prepare', attempt: 1, operation: 2 } } });
+    emit({ type: 'over' });
+    const attributes = { 'circlet.transaction.attempt': 1, 'circlet.transaction.operation': 2 };
+    expect(spans()).toMatchObject([{ name: 'transaction prepare', attributes }]);
+  });
+
+  it('links once to each sampled transaction that blocked it', () => {
+    const span = begin('POST', SpanKind.SERVER, { traceId: 'e'.repeat(32) }, {});
+    const blocked = [traceOf(parent), '', traceOf(parent)].map((trace, operation) => ({ operation, trace }));
+    addAttempts(span, [{ outcome: 'blocked', afterMs: 1, tookMs: 2, blocked }], 100);
+    expect(span.links).toEqual([{ traceId: parent.traceId, spanId: parent.spanId }]);
+    expect(span.events).toMatchObject([{ name: 'attempt blocked', atMs: 103 }]);
   });
 });
