@@ -16,6 +16,7 @@ const PRESETS: Readonly<Record<string, () => Promise<{ readonly preset: Command 
   gap: () => import('./peers/gap.ts'),
   import: () => import('./import.ts'),
   listing: () => import('./listing.ts'),
+  locks: () => import('./locks/main.ts'),
   messages: () => import('./messages.ts'),
   nodes: () => import('./nodes.ts'),
   overload: () => import('./overload/main.ts'),

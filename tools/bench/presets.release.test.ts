@@ -17,6 +17,7 @@ const TINY: Readonly<Record<string, string>> = {
   'bench:gap': '--rate 20 --seconds 0.2 --warm-up 20 --rounds 1 --no-etcd',
   'bench:import': '--megabytes 0.2',
   'bench:listing': '--keys 3000 --pages 100 --rounds 1 --seconds 1',
+  'bench:locks': '--locks 20 --seconds 0.5 --share 0.5',
   'bench:messages': '--nodes 3 8 --keys 50 --seconds 10',
   'bench:nodes': '--nodes 6 --keys 100 --rate 50 --seconds 1 --rounds 1',
   'bench:overload': '--seconds 1 --uncapped get-256',

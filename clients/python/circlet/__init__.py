@@ -9,6 +9,7 @@ from ._errors import (
     BatchError,
     CircletError,
     ConflictError,
+    Holder,
     InvalidValueError,
     LockHeldError,
     LockLostError,
@@ -17,7 +18,7 @@ from ._errors import (
     UnavailableError,
 )
 from ._keys import UNCHANGED, Unchanged
-from ._lock import Lock
+from ._lease import Lock
 from ._patch import Operation, Patched
 from ._values import Codec, Entry, Revision
 from ._watch import Change
@@ -39,6 +40,7 @@ __all__ = [
     "Condition",
     "ConflictError",
     "Entry",
+    "Holder",
     "InvalidValueError",
     "Lock",
     "LockHeldError",

@@ -1,4 +1,4 @@
-from collections.abc import Callable, Iterable, Mapping
+from collections.abc import AsyncGenerator, Callable, Iterable, Mapping
 from contextlib import AbstractAsyncContextManager
 from dataclasses import replace
 from time import monotonic
@@ -7,8 +7,9 @@ from typing import cast
 import httpx
 
 from ._conditions import ABSENT, Condition
-from ._errors import CircletError
-from ._http import Request, backoff, escape
+from ._errors import CircletError, Holder
+from ._holder import holder_of, watch_holder
+from ._http import Request, backoff
 from ._keys import (
     UNCHANGED,
     Keep,
@@ -21,7 +22,8 @@ from ._keys import (
     operations_request,
     whole,
 )
-from ._lock import Lock, Mutex
+from ._lease import Lock, lock_path
+from ._lock import Mutex
 from ._patch import Operation, Patched, increment_of
 from ._values import META, Entry, V, expiry_of, labels_of, revision_of, ttl_of
 
@@ -194,10 +196,21 @@ class AsyncAtomic(_Keys[V]):
         *,
         ttl: Seconds = 15,
         wait: float | None = None,
+        value: str = "",
         on_lost: Callable[[], object] | None = None,
     ) -> AbstractAsyncContextManager[Lock]:
         """Waits for the lock, and renews it until the block ends. Raises `lock_held` or `lock_lost`."""
-        return Mutex(self._http, f"/v1/locks/{self._name}/{escape(key)}", whole(ttl), wait, on_lost)
+        return Mutex(self._http, (self._bucket, key), whole(ttl), wait, value, on_lost)
+
+    async def holder(self, key: str, *, deadline: float | None = None) -> Holder | None:
+        """Returns the token and the value of the lock's holder, or None if it has none."""
+        return holder_of(
+            await self._send(Request("GET", lock_path(self._bucket, key)), self._http.end(deadline))
+        )
+
+    def watch_holder(self, key: str) -> AsyncGenerator[Holder | None, None]:
+        """Yields what `holder` returns, now and whenever that changes."""
+        return watch_holder(self._http, lock_path(self._bucket, key))
 
     async def _replace(self, request: Request, end: float, idempotency_key: str | None = None) -> object:
         return await self._write(request, end, idempotency_key)

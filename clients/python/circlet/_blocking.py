@@ -136,6 +136,8 @@ class Atomic(_BlockingKeys[V]):
     increment = _call(AsyncAtomic.increment)
     patch = _call(AsyncAtomic.patch)
     lock = _enter(AsyncAtomic.lock)
+    holder = _call(AsyncAtomic.holder)
+    watch_holder = _iterate(AsyncAtomic.watch_holder)
 
 
 class Circlet:

@@ -1,4 +1,5 @@
 import math
+from dataclasses import dataclass
 from typing import Any, Self, cast
 
 import httpx
@@ -48,8 +49,22 @@ class InvalidValueError(CircletError):
     """The value could not be encoded or decoded."""
 
 
+@dataclass(frozen=True)
+class Holder:
+    """Who holds a lock."""
+
+    token: int
+    value: str
+
+
 class LockHeldError(CircletError):
     """The lock had another owner until the end of `wait`."""
+
+    @property
+    def holder(self) -> Holder | None:
+        """None if the lock was changing hands."""
+        found = self.problem.get("holder")
+        return Holder(int(found["token"]), found["value"]) if found else None
 
 
 class LockLostError(CircletError):

@@ -9,6 +9,7 @@ import sys
 from collections.abc import AsyncGenerator, Callable, Sequence
 from contextlib import asynccontextmanager
 from dataclasses import dataclass, field
+from http.client import HTTPException
 from itertools import count
 from pathlib import Path
 from time import monotonic
@@ -202,9 +203,27 @@ class Http:
                 raise failure from cause
         except CircletError as error:
             if error.transient:
-                with process().mutex:
-                    self.urls[:] = sorted(self.urls, key=lambda each: each == url)
+                self._avoid(url)
             raise
+
+    def _avoid(self, url: str) -> None:
+        with process().mutex:
+            self.urls[:] = sorted(self.urls, key=lambda each: each == url)
+
+    async def try_renewal(self, request: Request, end: float) -> bool:
+        """Makes one cheap attempt, which blocks. If it fails, `send` finds out why."""
+        url, left = self.urls[0], max(0.01, end - monotonic())
+        seconds = left if len(self.urls) == 1 else min(1, left / len(self.urls))
+        target = f"{request.path}?{urlencode(request.query, quote_via=quote)}"
+        headers = request.headers | self._authorization() | self._trace()
+        try:
+            return self.io.renewals.put(url, target, headers, seconds)
+        except TimeoutError:
+            await self.io.close()
+            self._avoid(url)
+        except (OSError, HTTPException):
+            self.io.renewals.close()
+        return False
 
     async def send(self, request: Request, end: float, persists: bool = False) -> httpx.Response:
         """Tries a few times, or until `end` if it persists. Returns a 2xx, a 300 or a key's 404."""

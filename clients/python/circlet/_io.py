@@ -19,6 +19,8 @@ import httpx
 
 from ._errors import CircletError
 from ._process import process
+from ._renewals import RenewalPool
+from ._scheduler import Scheduler
 from ._waiting_room import WaitingRoom
 
 T = TypeVar("T")
@@ -60,6 +62,8 @@ class _IO(Generic[T]):
 
     def __init__(self, tls: ssl.SSLContext) -> None:
         self.waiting_room = WaitingRoom()
+        self.scheduler = Scheduler()
+        self.renewals = RenewalPool(tls)
         self._tls = tls
         self._idle: list[T] = []
         self._gates: WeakValueDictionary[tuple[str, int], Any] = WeakValueDictionary()
@@ -123,6 +127,7 @@ class BlockingIO(_IO[httpx.HTTPTransport]):
             future.result()
 
     async def close(self) -> None:
+        self.renewals.close()
         with process().mutex:
             while self._idle:
                 self._idle.pop().close()

@@ -3,7 +3,6 @@ import math
 import threading
 import uuid
 from collections.abc import AsyncGenerator, Callable
-from concurrent.futures import Future
 from contextlib import AbstractAsyncContextManager, AsyncContextDecorator, asynccontextmanager
 from functools import partial
 from time import monotonic
@@ -12,95 +11,27 @@ from typing import Any
 from ._errors import CircletError
 from ._http import ATTEMPT_SECONDS, Http, Request, backoff, log
 from ._io import run
+from ._lease import Lock, lock_path, value_headers
 from ._process import process
 from ._waiting_room import Ticket
 
-TRUSTED = 0.9  # The share of a lease that the client counts on, since clocks run at different rates.
-RENEW_WITH_LEFT = 0.6  # The share of a lease that is left when the client renews it.
-RENEW_PAUSE_SECONDS_MIN = 0.05
 GIVE_UP_SECONDS = 2
 WAIT_SECONDS_MAX = 10  # Of one request. The next resumes its place in the queue.
 RESERVE_SECONDS_MAX = 15
 TRIES_MAX = 64  # So many requests that do not wait are in flight at once.
 
 
-class Lock:
-    """A held lock. A thread renews and releases it, despite a busy event loop or a cancellation."""
-
-    def __init__(self, token: int, ttl: int, since: float) -> None:
-        self.token = token
-        """The fencing token. Every later owner has a higher one."""
-        self._ttl = ttl
-        self._end = since + ttl * TRUSTED
-        self._owner = process()
-        self._releasing = threading.Event()
-        self._released: Future[None] = Future()
-
-    @property
-    def held(self) -> bool:
-        """False once the lease may have ended, after the release, and in a forked child."""
-        return self._owner is process() and not self._releasing.is_set() and monotonic() < self._end
-
-    def _keep(self, http: Http, path: str, lease: str, on_lost: Callable[[], object]) -> None:
-        """The lock's thread: renews the lease until the block ends, and then releases the lock."""
-
-        def send(method: str, end: float) -> None:
-            run(http.send(Request(method, path, {"lease": lease}), end))
-
-        try:
-            self._wait_for_renewal()
-            while self.held:
-                self._renew(send)
-                self._wait_for_renewal()
-            if not self._releasing.is_set():
-                on_lost()
-                self._releasing.wait()
-            self._release(send)
-        finally:
-            self._released.set_result(None)
-
-    def _wait_for_renewal(self) -> None:
-        """Returns early if the block ends."""
-        due = self._end - self._ttl * RENEW_WITH_LEFT
-        self._releasing.wait(max(RENEW_PAUSE_SECONDS_MIN, due - monotonic()))
-
-    def _renew(self, send: Callable[[str, float], None]) -> None:
-        began = monotonic()
-        # One request that hangs must leave time for another.
-        timeout = min(ATTEMPT_SECONDS, self._ttl / 3)
-        try:
-            send("PUT", min(self._end, began + timeout))
-        except CircletError as error:
-            log.warning("A lock was not renewed: %s", error.code)
-            if not error.transient:
-                self._mark_lost()
-            return
-        if self.held:
-            self._end = began + self._ttl * TRUSTED
-
-    def _release(self, send: Callable[[str, float], None]) -> None:
-        try:
-            send("DELETE", monotonic() + min(ATTEMPT_SECONDS, self._ttl))
-        except CircletError as error:
-            if error.code != "lock_lost":
-                log.warning("A lock was not released, and ends with its lease: %s", error)
-            elif not error.outcome_unknown:
-                self._mark_lost()
-
-    def _mark_lost(self) -> None:
-        self._end = -math.inf
-
-
 class _Acquisition:
     """One wait for a lock. The coordinators keep the queue, so it only repeats its request."""
 
-    def __init__(self, http: Http, path: str, ttl: int, wait: float | None) -> None:
+    def __init__(self, http: Http, path: str, ttl: int, wait: float | None, value: str) -> None:
         self._http, self._path, self._ttl = http, path, ttl
         self._end = math.inf if wait is None else monotonic() + wait
         self._headers = {
             "Idempotency-Key": uuid.uuid4().hex,
             "Circlet-TTL": str(ttl),
             "Circlet-Short-Lease": "true",  # A waiter that has died must not get a whole lease.
+            **value_headers(value),
         }
         self._closings = http.closings  # It rises when the application closes the client.
         self._must_give_up = False  # A request has taken a place, or may have won the lock.
@@ -109,7 +40,7 @@ class _Acquisition:
     async def run(self) -> tuple[Lock, str]:
         try:
             if self._left() == 0:
-                return await self._send(0, {})
+                return await self._try(self._http.end(None))
             ticket = self._room.enter(self._path, self._woken.set)
             try:
                 return await self._contend(ticket)
@@ -131,7 +62,7 @@ class _Acquisition:
         failures = 0
         while True:
             try:
-                return await (self._send(wait, {}) if wait else self._try())
+                return await (self._send(wait, {}) if wait else self._try(monotonic() + ATTEMPT_SECONDS))
             except CircletError as error:
                 is_worth_retrying = error.transient or error.code in ("lock_held", "lock_lost")
                 if self._left() == 0 or not is_worth_retrying:
@@ -155,8 +86,8 @@ class _Acquisition:
             self._check_open()
         return until(ticket)
 
-    async def _try(self) -> tuple[Lock, str]:
-        async with self._http.io.gate("locks", TRIES_MAX, monotonic() + ATTEMPT_SECONDS):
+    async def _try(self, begin_by: float) -> tuple[Lock, str]:
+        async with self._http.io.gate("locks", TRIES_MAX, begin_by):
             seconds = math.ceil(min(RESERVE_SECONDS_MAX, self._left()))
             reserves = seconds > 0 and self._room.is_crowded()
             return await self._send(0, {"Circlet-Reserve": str(seconds)} if reserves else {})
@@ -205,23 +136,33 @@ async def _request(http: Http, path: str, headers: dict[str, str], ttl: int, wai
 
 @asynccontextmanager
 async def _hold(
-    http: Http, path: str, ttl: int, wait: float | None, on_lost: Callable[[], object] | None
+    http: Http,
+    names: tuple[str, str],
+    ttl: int,
+    wait: float | None,
+    value: str,
+    on_lost: Callable[[], object] | None,
 ) -> AsyncGenerator[Lock, None]:
     def notify() -> None:
-        if on_lost and not lock._releasing.is_set():
+        if on_lost and not lock._is_releasing:
             on_lost()
 
-    lock, lease = await _Acquisition(http, path, ttl, wait).run()
-    callback = notify if http.blocking else partial(asyncio.get_running_loop().call_soon_threadsafe, notify)
-    threading.Thread(target=lock._keep, args=(http.for_threads(), path, lease, callback), daemon=True).start()
+    lock, lease = await _Acquisition(http, lock_path(*names), ttl, wait, value).run()
+    # `on_lost` may block, so it must not run in a thread that other locks need.
+    notifier = threading.Thread(target=notify, daemon=True)
+    callback = (
+        notifier.start if http.blocking else partial(asyncio.get_running_loop().call_soon_threadsafe, notify)
+    )
+    lock._keep(http.for_threads(), names, lease, value, callback)
     try:
         yield lock
     finally:
         finished = monotonic()
         # A forked child must not release its parent's lock.
         if lock._owner is process():
-            lock._releasing.set()
-            await http.io.join(lock._released)
+            await http.io.join(lock._release())
+            if notifier.is_alive() and notifier is not threading.current_thread():
+                notifier.join()
     if lock._owner is process() and finished >= lock._end:
         raise CircletError("lock_lost", "The lease may have ended before the block did.")
 
@@ -230,9 +171,16 @@ class Mutex(AsyncContextDecorator):
     """Acquires the lock anew for each block, so that threads and tasks can share and reuse it."""
 
     def __init__(
-        self, http: Http, path: str, ttl: int, wait: float | None, on_lost: Callable[[], object] | None
+        self,
+        http: Http,
+        names: tuple[str, str],
+        ttl: int,
+        wait: float | None,
+        value: str,
+        on_lost: Callable[[], object] | None,
     ) -> None:
-        self._hold = partial(_hold, http, path, ttl, wait, on_lost)
+        lock_path(*names)  # Refuses an invalid key before the first block.
+        self._hold = partial(_hold, http, names, ttl, wait, value, on_lost)
         self._caller: Callable[[], object] = threading.get_ident if http.blocking else asyncio.current_task
         self._blocks: list[tuple[object, AbstractAsyncContextManager[Lock]]] = []
 
