@@ -14,6 +14,7 @@ import { startCluster } from 'circlet/testing';
 import { afterAll, describe, expect, it, vi } from 'vitest';
 import { testRecipes } from '../examples/recipes/testing/crash-tests.ts';
 import { pythonRecipes, RECIPES } from '../examples/recipes/testing/python.ts';
+import { CAPABILITIES } from './testing/capabilities.ts';
 import { type Driver, start } from './testing/driver.ts';
 import { installDrivers } from './testing/drivers.ts';
 import { GO_PROGRAMS, GO_SOURCES, PYTHON, PYTHON_SOURCES, run } from './testing/install.ts';
@@ -149,6 +150,10 @@ it.concurrent('the first test of go.md passes in a new module, with circlet on t
   const script = `${commands.replace('/path/to/circlet/clients/go', GO_SOURCES)}go test`;
   const env = { PATH: `${module}:${process.env['PATH']}`, CIRCLET_BIN: '' };
   expect(await run(module, ['sh', '-ec', script], env)).toMatch(/^PASS\nok/);
+});
+
+describe('the rows of the table in clients.md', () => {
+  testEachClient(CAPABILITIES);
 });
 
 describe('many waiters', () => {

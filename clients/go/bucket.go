@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"net/http"
+	"strconv"
 )
 
 // Bucket has ordinary keys, which keep concurrent writes as siblings. Values are JSON, unless T is []byte.
@@ -15,21 +16,28 @@ func NewBucket[T any](client *Client, name string, merge func([]T) T) *Bucket[T]
 	return &Bucket[T]{keys[T]{client: client, kind: "kv", name: name, merge: merge}}
 }
 
-// Set creates the value, or replaces all present ones.
-func (b *Bucket[T]) Set(ctx context.Context, key string, value T, options ...Option) error {
-	r := b.request("PUT", key, options...)
-	r.query["replace"] = "1"
-	return b.inTurn(ctx, key, func(ctx context.Context) error {
-		_, err := b.put(ctx, r, value, nil)
-		return err
-	})
+// Quorum overrides a bucket's properties. Its empty fields leave them as they are.
+type Quorum struct {
+	R, W, PR, PW string // A number, "one", "quorum" or "all".
+	Sloppy       *bool  // Whether fallbacks may replace unreachable owners.
+}
+
+// WithQuorum returns the same keys, for calls with this quorum.
+func (b *Bucket[T]) WithQuorum(q Quorum) *Bucket[T] {
+	other := *b
+	other.quorum = fields{"r": q.R, "w": q.W, "pr": q.PR, "pw": q.PW}
+	if q.Sloppy != nil {
+		other.quorum["sloppy"] = strconv.FormatBool(*q.Sloppy)
+	}
+	return &other
 }
 
 // Update stores and returns the result of change, which gets the zero T for a key without a value.
 // A concurrent write becomes a sibling, which a read merges.
 func (b *Bucket[T]) Update(ctx context.Context, key string, change func(T) (T, error), options ...Option) (value T, err error) {
-	if err := refuseIdempotencyKey(options); err != nil {
-		return value, err
+	all := ofUpdate(options)
+	if all.err != nil {
+		return value, all.err
 	}
 	err = b.inTurn(ctx, key, func(ctx context.Context) error {
 		for {
@@ -41,16 +49,19 @@ func (b *Bucket[T]) Update(ctx context.Context, key string, change func(T) (T, e
 			if err != nil && !errors.Is(err, ErrNotFound) {
 				return err
 			}
-			headers := with(entry.headers, fields{"Circlet-Context": s.Context})
 			if s.SiblingsOmitted == 0 || err != nil {
-				if value, err = change(entry.Value); err != nil {
+				if value, err = change(entry.Value); errors.Is(err, ErrUnchanged) {
+					value = entry.Value
+					return nil
+				} else if err != nil {
 					return err
 				}
-				_, err = b.put(ctx, b.request("PUT", key, options...), value, headers)
-				return err
+				r, _ := b.putRequest(key, value, entry.headers, all)
+				return b.writeOver(ctx, s, r)
 			}
 			// Storing the merge of these siblings makes room for the rest.
-			if _, err := b.put(ctx, b.request("PUT", key, KeepTTL()), entry.Value, headers); err != nil {
+			r, _ := b.putRequest(key, entry.Value, entry.headers, KeepTTL())
+			if err := b.writeOver(ctx, s, r); err != nil {
 				return err
 			}
 		}
@@ -67,7 +78,7 @@ func (b *Bucket[T]) Delete(ctx context.Context, key string) (existed bool, err e
 				return err
 			}
 			existed = true
-			_, err = b.write(ctx, b.request("DELETE", key), fields{"Circlet-Context": s.Context})
+			err = b.writeOver(ctx, s, b.request("DELETE", key))
 			if err != nil || s.SiblingsOmitted == 0 {
 				return err
 			}
@@ -76,10 +87,18 @@ func (b *Bucket[T]) Delete(ctx context.Context, key string) (existed bool, err e
 	return existed, err
 }
 
+// writeOver replaces exactly the values that were read.
+func (b *Bucket[T]) writeOver(ctx context.Context, read state, r request) error {
+	r.headers["Circlet-Context"] = read.Context
+	_, err := b.write(ctx, r)
+	return err
+}
+
 // With a merge, readForUpdate goes on without owners that are down: a value that they hold becomes a sibling.
 func (b *Bucket[T]) readForUpdate(ctx context.Context, key string) (state, error) {
 	r := b.request("GET", key)
-	if b.merge == nil {
+	isStrict := b.quorum["r"] != "" || b.quorum["pr"] != "" || b.quorum["sloppy"] == "false"
+	if isStrict || b.merge == nil {
 		return b.read(ctx, r)
 	}
 	r.isFinal = func(e *Error) bool { return e.ownersDown }

@@ -136,7 +136,18 @@ func TestBadOptionsAreRefusedBeforeAnyRequest(t *testing.T) {
 	for _, err := range keys.Keys(ctx, circlet.Range{Limit: -1}) {
 		errs["limit"] = err
 	}
-	expect(t, len(errs), 10)
+	errs["two conditions"] = keys.Set(ctx, "k", 1, circlet.IfExists(), circlet.IfRevision(1))
+	errs["empty ETag"] = keys.Set(ctx, "k", 1, circlet.IfMatch(""))
+	errs["metadata"] = keys.Set(ctx, "k", 1, circlet.WithMeta(map[string]string{"a": "two\nlines"}))
+	_, errs["condition of an update"] = keys.Update(ctx, "k", nil, circlet.IfExists())
+	_, errs["path"] = client.Do(ctx, "GET", "v1/usage", nil, nil)
+	errs["another client"] = client.Snapshot(ctx, circlet.NewAtomic[int](direct, "b").Into("k", nil))
+	errs["commit in Transact"] = client.Transact(ctx, func(tx *circlet.Transaction) error {
+		keys.In(tx).Set("k", 1)
+		_, err := tx.Commit(ctx)
+		return err
+	})
+	expect(t, len(errs), 17)
 	for name, err := range errs {
 		expect(t, name+": "+codeOf(err), name+": invalid_parameter")
 	}
@@ -303,12 +314,25 @@ func TestACounterAtItsBoundSaysWhenItExpires(t *testing.T) {
 	}
 }
 
-func TestPutIfRefusesAnETagThatMatchesAnyVersion(t *testing.T) {
+func TestEveryComparisonRefusesAnETagThatMatchesAnyVersion(t *testing.T) {
 	keys := circlet.NewAtomic[int](direct, t.Name())
 	must(keys.Increment(ctx, "k", 1))
-	if _, ok, err := keys.PutIf(ctx, "k", circlet.Entry[int]{ETag: "*"}, 2); ok || err == nil {
-		t.Fatal(ok, err)
+	read := must(keys.GetEntry(ctx, "k"))
+	for _, etag := range []string{"*", `"a", ` + read.ETag, fmt.Sprint("revision=", read.Revision)} {
+		fromForm, errs := circlet.Entry[int]{ETag: etag}, make([]error, 5)
+		_, _, errs[0] = keys.PutIf(ctx, "k", fromForm, 2)
+		_, errs[1] = keys.CompareAndSet(ctx, "k", fromForm, 2)
+		_, errs[2] = keys.CompareAndDelete(ctx, "k", fromForm)
+		errs[3] = keys.Set(ctx, "k", 2, circlet.IfMatch(etag))
+		errs[4] = direct.Transact(ctx, func(tx *circlet.Transaction) error {
+			keys.In(tx).Check("k", fromForm).Delete("k")
+			return nil
+		})
+		for _, err := range errs {
+			expect(t, codeOf(err), "invalid_parameter")
+		}
 	}
+	expect(t, must(keys.Get(ctx, "k")), 1)
 }
 
 func TestAContextOfItsOwnLeavesTimeForAFallback(t *testing.T) {

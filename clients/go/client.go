@@ -132,6 +132,8 @@ type request struct {
 	body           []byte
 	waits          time.Duration     // How long the coordinator may hold its response.
 	isFinal        func(*Error) bool // Selects transient errors that the caller wants without a retry.
+	target         string            // The path and query of Do, in place of route, names and query.
+	onlyReads      bool              // It changes nothing, although it is no GET.
 	invalid        error             // Why the request must not be sent.
 }
 
@@ -140,7 +142,14 @@ func (r request) path() string {
 	for _, name := range r.names {
 		path += "/" + url.PathEscape(name)
 	}
-	return path
+	return cmp.Or(r.target, path)
+}
+
+// withJSON gives the request a body with one member.
+func (r request) withJSON(name string, value any) request {
+	contentType, body, err := encode(map[string]any{name: value})
+	r.headers, r.body, r.invalid = with(r.headers, fields{"Content-Type": contentType}), body, cmp.Or(err, r.invalid)
+	return r
 }
 
 type response struct {
@@ -180,7 +189,7 @@ func (c *Client) attempt(ctx context.Context, r request, read func(*http.Respons
 			query.Set(name, value)
 		}
 	}
-	out.URL.RawQuery = strings.ReplaceAll(query.Encode(), "+", "%20")
+	out.URL.RawQuery += strings.ReplaceAll(query.Encode(), "+", "%20")
 	for name, value := range r.headers {
 		if value != "" {
 			// Under the canonical name Idempotency-Key, net/http would repeat a write unseen and hide its outcome.
@@ -234,7 +243,7 @@ func (r *response) read(in *http.Response) (err error) {
 	if r.body, err = io.ReadAll(in.Body); err != nil {
 		return err
 	}
-	if r.status <= http.StatusMultipleChoices && r.header.Get("Circlet-Trace-Id") != "" {
+	if (r.status <= http.StatusMultipleChoices || r.status == http.StatusNotModified) && r.header.Get("Circlet-Trace-Id") != "" {
 		return nil
 	}
 	if problem := problemError(r.status, r.body); !problem.Is(ErrNotFound) {
@@ -252,6 +261,8 @@ func (c *Client) send(ctx context.Context, r request) (response, error) {
 	defer cancel()
 	end, _ := ctx.Deadline()
 	unknown, replaces := false, r.query["replace"] != ""
+	isRead := r.method == "GET" || r.onlyReads
+	isRepeatable := isRead || r.target == ""
 	var last error
 	for failures := 0; ; failures++ {
 		limit, pause := attemptTime, backoff(failures)
@@ -260,7 +271,7 @@ func (c *Client) send(ctx context.Context, r request) (response, error) {
 			limit, pause = min(time.Second, time.Until(end)/time.Duration(untried+1)), 0
 		}
 		// Two attempts at a replace can both store their value, and a late touch changes a later value.
-		if replaces || strings.HasPrefix(r.route, "touch/") {
+		if !isRepeatable || replaces || strings.HasPrefix(r.route, "touch/") {
 			limit = attemptTime
 		}
 		in := response{sent: time.Now()}
@@ -271,7 +282,6 @@ func (c *Client) send(ctx context.Context, r request) (response, error) {
 			return in, nil
 		}
 		failure := details(err)
-		isRead := r.method == "GET" || r.route == "batch" // The client's batches hold only gets.
 		// The refusal of a retry says nothing about earlier attempts, unless the key has recorded it.
 		unknown = (unknown || failure.OutcomeUnknown) && in.header.Get("Circlet-Final") != "true" && !isRead
 		// An attempt that the context cuts short does not tell why the call has failed.
@@ -280,13 +290,13 @@ func (c *Client) send(ctx context.Context, r request) (response, error) {
 		}
 		failure = details(last)
 		failure.OutcomeUnknown = unknown
-		if unknown && (replaces || r.route == "atomic") {
+		if unknown && (replaces || r.route == "atomic" || r.route == "transaction") {
 			r.headers = with(r.headers, fields{"Circlet-Retry": "true"})
 		}
 		if asked, err := strconv.Atoi(in.header.Get("Retry-After")); err == nil && pause > 0 {
 			pause += time.Duration(min(asked, 10)) * time.Second
 		}
-		if !failure.Transient || r.isFinal != nil && r.isFinal(failure) || !sleep(ctx, pause) {
+		if !failure.Transient || unknown && !isRepeatable || r.isFinal != nil && r.isFinal(failure) || !sleep(ctx, pause) {
 			failure.cause = errors.Join(failure.cause, ctx.Err())
 			return in, last
 		}

@@ -18,6 +18,8 @@ type Error struct {
 	TraceID string
 	// TTL is the time until a counter expires, after [ErrOutOfRange]. It is 0 if the counter never does.
 	TTL time.Duration `json:"-"`
+	// Holder says who was in the way, after [ErrLockHeld]. It is nil if the lock was changing hands.
+	Holder *Holder `json:",omitempty"`
 	// Transient says that the cause may pass.
 	Transient bool
 	// OutcomeUnknown says that the write may have been applied, or may still be.
@@ -25,6 +27,7 @@ type Error struct {
 
 	ownersDown bool // Each owner of the key is down, or is among those that replied.
 	got        int  // How many replied.
+	operation  *int // The index of the operation that failed.
 	cause      error
 }
 
@@ -35,7 +38,12 @@ var (
 	ErrOutOfRange = &Error{Code: "out_of_range", Detail: "The counter would pass its bound."}
 	ErrLockHeld   = &Error{Code: "lock_held", Detail: "The lock has another owner."}
 	ErrLockLost   = &Error{Code: "lock_lost", Detail: "The lease may have ended."}
+
+	ErrPreconditionFailed = &Error{Code: "precondition_failed", Detail: "The key is not as the condition expects."}
 )
+
+// ErrUnchanged is for the function of Update to return. Update then writes nothing, and returns the present value and no error.
+var ErrUnchanged = errors.New("circlet: unchanged")
 
 func (e *Error) Error() string {
 	message := "circlet: " + e.Code + ": " + e.Detail
@@ -74,6 +82,7 @@ func problemError(status int, body []byte) *Error {
 		Error
 		Type, Outcome   string
 		OwnersDown      bool
+		Operation       *int
 		Got, TTLSeconds int
 	}
 	if json.Unmarshal(body, &problem) != nil || !strings.HasPrefix(problem.Type, "urn:circlet:problem:") {
@@ -84,7 +93,7 @@ func problemError(status int, body []byte) *Error {
 	e.Transient = e.Status == http.StatusRequestTimeout || e.Status == http.StatusTooManyRequests || e.Status >= 500
 	e.OutcomeUnknown = problem.Outcome == "unknown"
 	e.TTL = time.Duration(problem.TTLSeconds) * time.Second
-	e.ownersDown, e.got = problem.OwnersDown, problem.Got
+	e.ownersDown, e.got, e.operation = problem.OwnersDown, problem.Got, problem.Operation
 	if e.Code == ErrLockHeld.Code {
 		e.Detail = ErrLockHeld.Detail // The coordinator's advice is for HTTP callers.
 	}

@@ -5,11 +5,10 @@ import (
 	"context"
 	"errors"
 	"iter"
-	"log/slog"
 	"math"
 	"net/http"
+	"slices"
 	"strconv"
-	"strings"
 	"time"
 )
 
@@ -30,6 +29,7 @@ type keys[T any] struct {
 	client     *Client
 	kind, name string
 	merge      func([]T) T
+	quorum     fields
 }
 
 // Get returns the value, or [ErrNotFound].
@@ -47,18 +47,51 @@ func (k *keys[T]) GetEntry(ctx context.Context, key string) (Entry[T], error) {
 	return resolve(s, k.merge)
 }
 
+// Has reports whether the key has a value, without downloading it.
+func (k *keys[T]) Has(ctx context.Context, key string) (bool, error) {
+	in, err := k.client.call(ctx, k.request("GET", key, IfAbsent()))
+	return err == nil && in.status != http.StatusNotFound, err
+}
+
+// Set creates the value, or replaces all present ones.
+func (k *keys[T]) Set(ctx context.Context, key string, value T, options ...Option) error {
+	r, _ := k.putRequest(key, value, nil, combined(putOptions, options...))
+	return k.replace(ctx, r)
+}
+
+func (k *keys[T]) replace(ctx context.Context, r request) error {
+	write := func(ctx context.Context) error {
+		_, err := k.write(ctx, r)
+		return err
+	}
+	if k.kind == "atomic" {
+		return write(ctx)
+	}
+	r.query["replace"] = "1"
+	return k.inTurn(ctx, r.names[1], write)
+}
+
 // Touch sets the lifetime, or removes the expiry with 0. It reports whether the key has a value.
 func (k *keys[T]) Touch(ctx context.Context, key string, ttl time.Duration) (bool, error) {
-	r := k.request("POST", key, WithTTL(ttl))
+	return k.touch(ctx, key, WithTTL(ttl))
+}
+
+func (k *keys[T]) touch(ctx context.Context, key string, options ...Option) (bool, error) {
+	r := k.request("POST", key, options...)
 	r.route = "touch/" + k.kind
-	in, err := k.send(ctx, r)
+	in, err := k.client.call(ctx, r)
 	return err == nil && in.status != http.StatusNotFound, err
 }
 
 // Keys yields the keys in UTF-8 order. It ends with an error rather than omit any.
 func (k *keys[T]) Keys(ctx context.Context, within Range) iter.Seq2[string, error] {
+	return k.KeysAndFolders(ctx, within, "")
+}
+
+// KeysAndFolders is like Keys, but yields each folder, such as "2026/" for the delimiter "/", in place of the keys in it.
+func (k *keys[T]) KeysAndFolders(ctx context.Context, within Range, delimiter string) iter.Seq2[string, error] {
 	return func(yield func(string, error) bool) {
-		if err := k.list(ctx, within, "0", func(s state) (bool, bool) { return true, yield(s.Key, nil) }); err != nil {
+		if err := k.list(ctx, within, fields{"delimiter": delimiter}, func(s state) (bool, bool) { return true, yield(s.Key, nil) }); err != nil {
 			yield("", err)
 		}
 	}
@@ -67,7 +100,7 @@ func (k *keys[T]) Keys(ctx context.Context, within Range) iter.Seq2[string, erro
 // Entries is like Keys, but also yields the values. It goes on after the error of a single key.
 func (k *keys[T]) Entries(ctx context.Context, within Range) iter.Seq2[Entry[T], error] {
 	return func(yield func(Entry[T], error) bool) {
-		err := k.list(ctx, within, "1", func(s state) (bool, bool) {
+		err := k.list(ctx, within, fields{"values": "1"}, func(s state) (bool, bool) {
 			entry, err := k.resolve(ctx, s)
 			entry.Key = s.Key
 			isGone := errors.Is(err, ErrNotFound)
@@ -79,19 +112,24 @@ func (k *keys[T]) Entries(ctx context.Context, within Range) iter.Seq2[Entry[T],
 	}
 }
 
-func (k *keys[T]) list(ctx context.Context, within Range, values string, yield func(state) (counts, goesOn bool)) error {
+func (k *keys[T]) list(ctx context.Context, within Range, query fields, yield func(state) (counts, goesOn bool)) error {
 	if within.Limit < 0 {
 		return invalid("A Limit must not be negative.")
 	}
 	left := cmp.Or(within.Limit, math.MaxInt)
-	query := fields{"prefix": within.Prefix, "start": within.Start, "end": within.End, "reverse": strconv.FormatBool(within.Reverse), "values": values}
+	query = with(query, fields{"prefix": within.Prefix, "start": within.Start, "end": within.End, "reverse": strconv.FormatBool(within.Reverse), "r": k.quorum["r"]})
 	for {
 		query["limit"] = strconv.Itoa(min(left, pageMax))
 		page, err := k.completePage(ctx, query)
 		if err != nil {
 			return err
 		}
-		for _, key := range page.Keys {
+		names := slices.Concat(page.Keys, page.Prefixes)
+		slices.Sort(names)
+		if within.Reverse {
+			slices.Reverse(names)
+		}
+		for _, key := range names {
 			page.Objects = append(page.Objects, state{Key: key})
 		}
 		for _, s := range page.Objects {
@@ -110,7 +148,7 @@ func (k *keys[T]) list(ctx context.Context, within Range, values string, yield f
 }
 
 type keyPage struct {
-	Keys               []string
+	Keys, Prefixes     []string
 	Objects            []state
 	Cursor             string
 	Complete, Degraded bool
@@ -121,7 +159,7 @@ func (k *keys[T]) completePage(ctx context.Context, query fields) (keyPage, erro
 	defer cancel()
 	for failures := 0; ; failures++ {
 		var page keyPage
-		in, err := k.send(ctx, request{method: "GET", route: k.kind, names: []string{k.name}, query: query})
+		in, err := k.client.call(ctx, request{method: "GET", route: k.kind, names: []string{k.name}, query: query})
 		if err == nil {
 			err = parse(in.body, &page)
 		}
@@ -144,9 +182,9 @@ func (k *keys[T]) resolve(ctx context.Context, s state) (Entry[T], error) {
 }
 
 func (k *keys[T]) request(method, key string, options ...Option) request {
-	all := combined(options)
-	headers := fields{"Circlet-TTL": all.ttl, "Idempotency-Key": all.idempotencyKey}
-	return request{method: method, route: k.kind, names: []string{k.name, key}, query: fields{}, headers: headers, invalid: all.err}
+	all := combined(putOptions|lockValueOption, options...)
+	headers := fields{"Circlet-TTL": all.ttl, "Idempotency-Key": all.idempotencyKey, "If-Match": all.ifMatch, "If-None-Match": all.ifNoneMatch, "Circlet-Lock-Value": all.lockValue}
+	return request{method: method, route: k.kind, names: []string{k.name, key}, query: with(k.quorum, nil), headers: headers, invalid: all.err}
 }
 
 // inTurn keeps the client's own calls from making siblings or contending.
@@ -154,16 +192,8 @@ func (k *keys[T]) inTurn(ctx context.Context, key string, work func(context.Cont
 	return k.client.gates.run(ctx, k.request("", key).path(), 1, work)
 }
 
-func (k *keys[T]) send(ctx context.Context, r request) (in response, err error) {
-	err = k.client.gates.run(ctx, "", requestsMax, func(ctx context.Context) error {
-		in, err = k.client.send(ctx, r)
-		return err
-	})
-	return in, err
-}
-
 func (k *keys[T]) read(ctx context.Context, r request) (state, error) {
-	in, err := k.send(ctx, r)
+	in, err := k.client.call(ctx, r)
 	if err != nil {
 		return state{}, err
 	}
@@ -178,32 +208,14 @@ func (k *keys[T]) readWhole(ctx context.Context, key string) (state, error) {
 	return s, err
 }
 
-func (k *keys[T]) write(ctx context.Context, r request, headers fields) (in response, err error) {
-	err = k.client.gates.run(ctx, r.path(), writersMax, func(ctx context.Context) error {
-		// With the caller's key, even the first attempt may follow one of another call.
-		identity := fields{"Circlet-Retry": "true"}
-		if r.headers["Idempotency-Key"] == "" {
-			var done func()
-			identity, done = numberWrite(r.path())
-			defer done()
-		}
-		r.headers = with(with(r.headers, headers), identity)
-		in, err = k.send(ctx, r)
-		return err
-	})
-	return in, err
+func (k *keys[T]) write(ctx context.Context, r request) (response, error) {
+	return k.client.write(ctx, r, k.name, r.path())
 }
 
-func (k *keys[T]) put(ctx context.Context, r request, value T, headers fields) (in response, err error) {
-	if r.headers["Content-Type"], r.body, err = encode(value); err != nil {
-		return in, err
-	}
-	if in, err = k.write(ctx, r, headers); err != nil {
-		return in, err
-	}
-	minute := time.Now().Unix() / 60
-	if strings.Contains(in.header.Get("Circlet-Warning"), "bucket_ttl") && k.client.warnedIn.Swap(minute) != minute {
-		slog.Warn("circlet: a value may lack its bucket's TTL", "bucket", k.name)
-	}
-	return in, nil
+// putRequest also returns the content type and metadata that the put will store.
+func (k *keys[T]) putRequest(key string, value T, kept fields, all Option) (request, fields) {
+	contentType, body, err := encode(value)
+	r, labels := k.request("PUT", key, all), all.labels(contentType, kept)
+	r.headers, r.body, r.invalid = with(r.headers, labels), body, cmp.Or(err, r.invalid)
+	return r, labels
 }

@@ -5,14 +5,16 @@ import (
 	"context"
 	"errors"
 	"log/slog"
+	"strconv"
 	"sync"
 	"time"
 )
 
 const (
-	lockWaitMax = 10 * time.Second // Of one request. The next resumes its place in the queue.
-	reserveMax  = 15 * time.Second
-	giveUpWait  = 500 * time.Millisecond
+	lockWaitMax  = 10 * time.Second // Of one request. The next resumes its place in the queue.
+	reserveMax   = 15 * time.Second
+	lockValueMax = 3000
+	giveUpWait   = 500 * time.Millisecond
 )
 
 // Lock is a held lock, which renews itself until Unlock.
@@ -21,6 +23,8 @@ type Lock struct {
 	Token  uint64
 	ctx    context.Context
 	unlock func() error
+	lease  *lease
+	end    context.CancelCauseFunc
 }
 
 // Context ends with the cause [ErrLockLost] once the lease may have ended, and on Unlock.
@@ -29,6 +33,59 @@ func (l *Lock) Context() context.Context { return l.ctx }
 // Unlock releases the lock, and returns [ErrLockLost] if the lease may have ended first. Further calls return the same.
 // It takes no context, because a cancelled one would leave the lock held.
 func (l *Lock) Unlock() error { return l.unlock() }
+
+// SetValue changes what others see of the holder. After a failure, the next renewal carries the value.
+func (l *Lock) SetValue(ctx context.Context, value string) error {
+	option := WithLockValue(value)
+	if option.err != nil {
+		return option.err
+	}
+	if l.ctx.Err() != nil {
+		return ErrLockLost
+	}
+	l.lease.setValue(option.lockValue)
+	in, err := l.lease.send(ctx, "PUT")
+	if errors.Is(err, ErrLockLost) {
+		l.end(err)
+	}
+	var grant struct{ Value *string }
+	if err == nil {
+		err = parse(in.body, &grant)
+	}
+	if err == nil && grant.Value == nil {
+		return &Error{Code: "unexpected_response", Detail: "This coordinator stores no value in a lock. Upgrade it."}
+	}
+	return err
+}
+
+// lease sends the requests of a held lock.
+type lease struct {
+	client *Client
+	names  []string
+	id     string
+
+	sync.Mutex
+	value    string
+	sequence int // Keeps a late renewal from bringing back an earlier value.
+}
+
+func (l *lease) setValue(value string) {
+	l.Lock()
+	defer l.Unlock()
+	l.value = value
+	l.sequence++
+}
+
+func (l *lease) send(ctx context.Context, method string) (response, error) {
+	r := request{method: method, route: "locks", names: l.names, query: fields{"lease": l.id}}
+	l.Lock()
+	// Every renewal carries the value, which one through an older coordinator drops.
+	if method == "PUT" && (l.value != "" || l.sequence > 0) {
+		r.headers = fields{"Circlet-Lock-Value": l.value, "Circlet-Lock-Sequence": strconv.Itoa(l.sequence)}
+	}
+	l.Unlock()
+	return l.client.send(ctx, r)
+}
 
 // Lock waits for its turn, also through an outage. The context limits the wait, and does not end a held lock.
 func (a *Atomic[T]) Lock(ctx context.Context, key string, options ...Option) (*Lock, error) {
@@ -114,8 +171,7 @@ func (a *Atomic[T]) TryLock(ctx context.Context, key string, options ...Option) 
 }
 
 func (a *Atomic[T]) lockRequest(key string, options []Option) request {
-	r := a.request("POST", key, options...)
-	r.invalid = cmp.Or(r.invalid, refuseIdempotencyKey(options))
+	r := a.request("POST", key, combined(ttlOption|lockValueOption, options...))
 	r.route, r.headers["Idempotency-Key"] = "locks", randomName()
 	r.headers["Circlet-Short-Lease"] = "true" // A waiter that has died must not get a whole lease.
 	return r
@@ -158,8 +214,9 @@ func (c *Client) requestLock(ctx context.Context, r request) (*Lock, error) {
 	if err := parse(in.body, &grant); err != nil {
 		return nil, err
 	}
+	lease := &lease{client: c, names: r.names, id: grant.Lease, value: r.headers["Circlet-Lock-Value"]}
 	if grant.Short {
-		in, err = c.send(ctx, request{method: "PUT", route: r.route, names: r.names, query: fields{"lease": grant.Lease}})
+		in, err = lease.send(ctx, "PUT")
 		if errors.Is(err, ErrLockLost) {
 			return nil, tooLate()
 		}
@@ -177,10 +234,10 @@ func (c *Client) requestLock(ctx context.Context, r request) (*Lock, error) {
 	lock := hold(context.WithoutCancel(ctx), ttl, since, func(ctx context.Context, method string, limit time.Duration) error {
 		ctx, cancel := context.WithTimeout(ctx, min(limit, attemptTime))
 		defer cancel()
-		_, err := c.send(ctx, request{method: method, route: r.route, names: r.names, query: fields{"lease": grant.Lease}})
+		_, err := lease.send(ctx, method)
 		return err
 	})
-	lock.Token = grant.Token
+	lock.Token, lock.lease = grant.Token, lease
 	return lock, nil
 }
 
@@ -205,7 +262,7 @@ func hold(ctx context.Context, ttl time.Duration, since time.Time, send func(con
 			}
 		}
 	}()
-	return &Lock{ctx: held, unlock: sync.OnceValue(func() error {
+	return &Lock{ctx: held, end: end, unlock: sync.OnceValue(func() error {
 		end(nil)
 		err := send(ctx, "DELETE", ttl)
 		if lost := context.Cause(held); errors.Is(lost, ErrLockLost) {

@@ -1,6 +1,7 @@
 package circlet
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -12,15 +13,15 @@ import (
 )
 
 const (
-	batchMax   = 256
-	readersMax = 32 // Of one GetMany, so that other calls still get connections.
+	batchMax    = 256
+	parallelMax = 32 // Of one call, so that other calls still get connections.
 )
 
-// BatchError holds the error of each key that GetMany could not read. [errors.Is] and [errors.As] search them all.
+// BatchError holds the error of each key for which a call for many keys has failed. [errors.Is] and [errors.As] search them all.
 type BatchError struct{ Errors map[string]error }
 
 func (e *BatchError) Error() string {
-	return fmt.Sprintf("circlet: could not read %d of the keys: %v", len(e.Errors), errors.Join(e.Unwrap()[:min(1, len(e.Errors))]...))
+	return fmt.Sprintf("circlet: the call failed for %d of the keys: %v", len(e.Errors), errors.Join(e.Unwrap()[:min(1, len(e.Errors))]...))
 }
 
 func (e *BatchError) Unwrap() (all []error) {
@@ -38,7 +39,7 @@ func (k *keys[T]) GetMany(ctx context.Context, keys []string) (map[string]T, err
 	values, failures := map[string]T{}, map[string]error{}
 	var results sync.Mutex
 	var running sync.WaitGroup
-	readers := make(chan struct{}, readersMax)
+	readers := make(chan struct{}, parallelMax)
 	for batch := range slices.Chunk(slices.Compact(slices.Sorted(slices.Values(keys))), batchMax) {
 		states, batchErr := k.readBatch(ctx, batch)
 		for _, key := range batch {
@@ -81,11 +82,7 @@ func (k *keys[T]) readBatch(ctx context.Context, keys []string) (map[string]stat
 	for _, key := range keys {
 		gets = append(gets, fields{"op": "get", "bucket": k.name, "key": key})
 	}
-	contentType, body, err := encode(map[string]any{"operations": gets})
-	if err != nil {
-		return nil, err
-	}
-	in, err := k.send(ctx, request{method: "POST", route: "batch", headers: fields{"Content-Type": contentType}, body: body})
+	in, err := k.client.call(ctx, request{method: "POST", route: "batch", query: k.quorum, onlyReads: true}.withJSON("operations", gets))
 	var batch struct{ Results []state }
 	if err != nil || parse(in.body, &batch) != nil || len(batch.Results) != len(keys) {
 		return nil, err
@@ -97,4 +94,90 @@ func (k *keys[T]) readBatch(ctx context.Context, keys []string) (map[string]stat
 		}
 	}
 	return states, nil
+}
+
+// SetMany sets each key. It is not a transaction: if some keys fail, [errors.As] finds a [*BatchError].
+func (k *keys[T]) SetMany(ctx context.Context, values map[string]T, options ...Option) error {
+	puts := map[string]request{}
+	for key, value := range values {
+		if puts[key], _ = k.putRequest(key, value, nil, combined(ttlOption|labelOption, options...)); puts[key].invalid != nil {
+			return puts[key].invalid
+		}
+	}
+	_, err := writeEach(ctx, slices.Collect(maps.Keys(puts)), func(ctx context.Context, key string) error { return k.replace(ctx, puts[key]) })
+	return err
+}
+
+// DeleteMany deletes each key, and fails as SetMany does.
+func (k *keys[T]) DeleteMany(ctx context.Context, keys []string) error {
+	_, err := writeEach(ctx, slices.Compact(slices.Sorted(slices.Values(keys))), k.delete)
+	return err
+}
+
+// DeleteAll deletes every key. It is not a transaction, and returns how many keys it has deleted even if it fails.
+func (k *keys[T]) DeleteAll(ctx context.Context) (int, error) { return k.deleteRange(ctx, Range{}) }
+
+// DeletePrefix is like DeleteAll, for the keys with a prefix. It refuses an empty one, which is likely an unset variable.
+func (k *keys[T]) DeletePrefix(ctx context.Context, prefix string) (int, error) {
+	if prefix == "" {
+		return 0, invalid("The prefix must not be empty. To delete every key, call DeleteAll.")
+	}
+	return k.deleteRange(ctx, Range{Prefix: prefix})
+}
+
+func (k *keys[T]) deleteRange(ctx context.Context, within Range) (deleted int, err error) {
+	defer func() { details(err).OutcomeUnknown = OutcomeUnknown(err) || deleted > 0 }()
+	var batch []string
+	for key, err := range k.Keys(ctx, within) {
+		if err != nil {
+			return deleted, err
+		}
+		if batch = append(batch, key); len(batch) == batchMax {
+			count, err := writeEach(ctx, batch, k.delete)
+			if deleted, batch = deleted+count, nil; err != nil {
+				return deleted, err
+			}
+		}
+	}
+	count, err := writeEach(ctx, batch, k.delete)
+	return deleted + count, err
+}
+
+func (k *keys[T]) delete(ctx context.Context, key string) (err error) {
+	if k.kind == "atomic" {
+		_, err = (&Atomic[T]{*k}).Delete(ctx, key)
+	} else {
+		_, err = (&Bucket[T]{*k}).Delete(ctx, key)
+	}
+	return err
+}
+
+// writeEach returns how many writes have succeeded.
+func writeEach(ctx context.Context, keys []string, write func(context.Context, string) error) (int, error) {
+	ctx, cancel := bounded(ctx)
+	defer cancel()
+	errs, slots := make([]error, len(keys)), make(chan struct{}, parallelMax)
+	var running sync.WaitGroup
+	for i, key := range keys {
+		slots <- struct{}{}
+		running.Add(1)
+		go func() {
+			defer func() { <-slots; running.Done() }()
+			errs[i] = write(ctx, key)
+		}()
+	}
+	running.Wait()
+	failures := map[string]error{}
+	failure := &Error{Code: "batch_failed", Transient: true, cause: &BatchError{failures}}
+	for i, err := range errs {
+		failure.OutcomeUnknown = failure.OutcomeUnknown || err == nil || OutcomeUnknown(err)
+		if err != nil {
+			failures[keys[i]], failure.Transient = err, failure.Transient && details(err).Transient
+		}
+	}
+	if len(failures) == 0 {
+		return len(keys), nil
+	}
+	failure.Detail = fmt.Sprintf("%d of the keys could not be written. The first: %v", len(failures), cmp.Or(errs...))
+	return len(keys) - len(failures), failure
 }

@@ -1,6 +1,10 @@
 package circlet
 
-import "context"
+import (
+	"context"
+	"encoding/json"
+	"time"
+)
 
 const counterMax = 1<<53 - 1
 
@@ -42,18 +46,36 @@ func (p Path) operation(op string, fields map[string]any) Operation {
 // Patch applies all operations to the key's JSON value, or none, and returns the sum of the first increment.
 // It keeps the expiry. A TTL applies if this creates the key.
 func (a *Atomic[T]) Patch(ctx context.Context, key string, operations []Operation, options ...Option) (counter int64, err error) {
-	list := make([]any, len(operations))
-	for i, operation := range operations {
-		list[i] = operation.fields
+	entry, err := a.PatchEntry(ctx, key, operations, options...)
+	return entry.Value, err
+}
+
+// PatchEntry is like Patch, but returns the sum as the Value of an entry with the key's new version and expiry.
+func (a *Atomic[T]) PatchEntry(ctx context.Context, key string, operations []Operation, options ...Option) (entry Entry[int64], err error) {
+	list, err := encodeOperations(operations)
+	if err != nil {
+		return entry, err
 	}
-	r := a.request("PATCH", key, options...)
-	if r.headers["Content-Type"], r.body, err = encode(map[string]any{"operations": list}); err != nil {
-		return 0, err
-	}
-	in, err := a.write(ctx, r, nil)
+	r := a.request("PATCH", key, combined(putOptions&^labelOption, options...))
+	in, err := a.write(ctx, r.withJSON("operations", list))
 	var result struct{ Counter int64 }
 	if err == nil {
 		err = parse(in.body, &result)
 	}
-	return result.Counter, err
+	if err != nil {
+		return entry, err
+	}
+	s, err := stateOf(key, in)
+	ttl := time.Duration(s.TTLSeconds) * time.Second
+	return Entry[int64]{Key: key, Value: result.Counter, ETag: s.ETag, Revision: s.Revision, TTL: ttl, ExpiresAt: s.expiry()}, err
+}
+
+func encodeOperations(operations []Operation) (list []json.RawMessage, err error) {
+	list = make([]json.RawMessage, len(operations))
+	for i, operation := range operations {
+		if _, list[i], err = encode(operation.fields); err != nil {
+			return nil, err
+		}
+	}
+	return list, nil
 }

@@ -10,15 +10,63 @@ import (
 	"strconv"
 	"strings"
 	"time"
+	"unicode"
 )
+
+const metaPrefix = "Circlet-Meta-"
 
 // Entry is a key's value and version. The zero Entry stands for a key without a value.
 type Entry[T any] struct {
-	Key     string
-	Value   T
-	ETag    string
-	TTL     time.Duration // The time left, or 0 if the value never expires.
-	headers fields        // The content type and metadata, which an update keeps.
+	Key       string
+	Value     T
+	ETag      string
+	TTL       time.Duration // The time left, or 0 if the value never expires.
+	ExpiresAt time.Time     // Zero if the value never expires, and in the result of a put.
+	Revision  uint64        // Grows with every change of an atomic key. It is 0 for an ordinary key.
+	headers   fields        // The content type and metadata, which an update keeps.
+}
+
+// ContentType returns the content type that is stored with the value.
+func (e Entry[T]) ContentType() string { return e.headers["Content-Type"] }
+
+// Meta returns the metadata that is stored with the value, with names in lower case.
+func (e Entry[T]) Meta() map[string]string { return metaOf(e.headers) }
+
+// unchanged returns the condition that the key is still as in this entry.
+func (e Entry[T]) unchanged() Option {
+	if e.ETag == "" {
+		return IfAbsent()
+	}
+	return IfMatch(e.ETag)
+}
+
+func metaOf(headers fields) fields {
+	meta := fields{}
+	for name, header := range headers {
+		if short, ok := strings.CutPrefix(name, metaPrefix); ok {
+			meta[strings.ToLower(short)] = fromLatin1(header)
+		}
+	}
+	return meta
+}
+
+func fromLatin1(header string) string {
+	var text []rune
+	for _, b := range []byte(header) {
+		text = append(text, rune(b))
+	}
+	return string(text)
+}
+
+func toLatin1(text string) (string, error) {
+	var header []byte
+	for _, r := range text {
+		if r > unicode.MaxLatin1 || unicode.IsControl(r) {
+			return "", invalid("A content type or metadata must be one line of Latin-1.")
+		}
+		header = append(header, byte(r))
+	}
+	return string(header), nil
 }
 
 // state is a key, or one of its siblings, as listings and watches describe it.
@@ -27,6 +75,7 @@ type state struct {
 	Status, TTLSeconds, SiblingsOmitted                      int
 	Meta                                                     fields
 	Body                                                     []byte `json:"valueBase64"`
+	Revision                                                 uint64 `json:",string"`
 	Deleted                                                  bool
 	Siblings                                                 []state
 }
@@ -35,20 +84,25 @@ func stateOf(key string, in response) (s state, err error) {
 	header := in.header.Get
 	s = state{Key: key, Status: in.status, Body: in.body, Meta: fields{}}
 	s.Context, s.ETag, s.ContentType = header("Circlet-Context"), header("Circlet-ETag"), header("Content-Type")
+	s.ExpiresAt = header("Circlet-Expires")
 	// A missing header counts as 0.
+	s.Revision, _ = strconv.ParseUint(header("Circlet-Revision"), 10, 64)
 	s.TTLSeconds, _ = strconv.Atoi(header("Circlet-TTL"))
 	s.SiblingsOmitted, _ = strconv.Atoi(header("Circlet-Siblings-Omitted"))
 	for name := range in.header {
-		if short, ok := strings.CutPrefix(name, "Circlet-Meta-"); ok {
-			for _, latin1 := range []byte(header(name)) {
-				s.Meta[short] += string(rune(latin1))
-			}
+		if short, ok := strings.CutPrefix(name, metaPrefix); ok {
+			s.Meta[short] = fromLatin1(header(name))
 		}
 	}
 	if in.status == http.StatusMultipleChoices {
 		err = parse(in.body, &s)
 	}
 	return s, err
+}
+
+func (s state) expiry() time.Time {
+	instant, _ := time.Parse(time.RFC3339, s.ExpiresAt) // No expiry gives the zero time.
+	return instant
 }
 
 // live returns the values, oldest first.
@@ -77,16 +131,17 @@ func resolve[T any](s state, merge func([]T) T) (Entry[T], error) {
 		}
 		ttls[i] = each.TTLSeconds
 	}
-	entry := Entry[T]{Key: s.Key, Value: values[0], ETag: s.ETag, headers: fields{"Content-Type": newest.ContentType}}
+	entry := Entry[T]{Key: s.Key, Value: values[0], ETag: s.ETag, Revision: s.Revision, headers: fields{"Content-Type": newest.ContentType}}
 	if merge != nil && len(values) > 1 {
 		entry.Value = merge(values)
 	}
 	if slices.Min(ttls) > 0 {
 		entry.TTL = time.Duration(slices.Max(ttls)) * time.Second
+		entry.ExpiresAt = slices.MaxFunc(live, func(a, b state) int { return strings.Compare(a.ExpiresAt, b.ExpiresAt) }).expiry()
 	}
 	for name, text := range newest.Meta {
 		for _, latin1 := range text {
-			entry.headers["Circlet-Meta-"+name] += string([]byte{byte(latin1)})
+			entry.headers[metaPrefix+name] += string([]byte{byte(latin1)})
 		}
 	}
 	return entry, nil

@@ -49,13 +49,19 @@ type watcher[T any] struct {
 // Watch yields the present state of the keys, and then their changes. It reconnects until the context
 // ends, or a coordinator refuses it for good. Only that refusal, or a failed first connection, yields an error.
 func (k *keys[T]) Watch(ctx context.Context, watch Watch) iter.Seq2[Change[T], error] {
+	return k.WatchFrom(ctx, watch, "", nil)
+}
+
+// WatchFrom is like Watch, but resumes after a cursor that onCursor got earlier, unless that is "".
+// onCursor gets "" when all live keys follow, and a cursor whenever the loop has handled a batch of changes.
+func (k *keys[T]) WatchFrom(ctx context.Context, watch Watch, cursor string, onCursor func(string)) iter.Seq2[Change[T], error] {
 	if watch.OnStatus == nil {
 		watch.OnStatus = func(bool, error) {}
 	}
 	return func(yield func(Change[T], error) bool) {
 		ctx, stop := context.WithCancel(ctx)
 		defer stop()
-		w := watcher[T]{keys: k, known: map[string]version{}, yield: func(change Change[T]) {
+		w := watcher[T]{keys: k, cursor: cursor, known: map[string]version{}, yield: func(change Change[T]) {
 			if ctx.Err() == nil && !yield(change, nil) {
 				stop()
 			}
@@ -73,6 +79,9 @@ func (k *keys[T]) Watch(ctx context.Context, watch Watch) iter.Seq2[Change[T], e
 			}
 			err := k.client.stream(ctx, r, opening, patience, func(e event) error {
 				wasOpen = true
+				if onCursor != nil && (e.name == "reset" || e.id != "") {
+					onCursor(e.id)
+				}
 				if e.name == "cursor" {
 					watch.OnStatus(e.Current, nil)
 				}

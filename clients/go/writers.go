@@ -3,8 +3,11 @@ package circlet
 import (
 	"context"
 	"fmt"
+	"log/slog"
 	"math/rand/v2"
+	"strings"
 	"sync"
+	"time"
 )
 
 const countersMax = 10_000
@@ -93,4 +96,34 @@ func (g *gates) run(ctx context.Context, path string, width int, work func(conte
 		return transient("deadline_exceeded", ctx.Err())
 	}
 	return work(ctx)
+}
+
+// call sends a request once the client has a connection to spare.
+func (c *Client) call(ctx context.Context, r request) (in response, err error) {
+	err = c.gates.run(ctx, "", requestsMax, func(ctx context.Context) error {
+		in, err = c.send(ctx, r)
+		return err
+	})
+	return in, err
+}
+
+// write numbers the request as a write of the key with this path.
+func (c *Client) write(ctx context.Context, r request, bucket, path string) (in response, err error) {
+	err = c.gates.run(ctx, path, writersMax, func(ctx context.Context) error {
+		// With the caller's key, even the first attempt may follow one of another call.
+		identity := fields{"Circlet-Retry": "true"}
+		if r.headers["Idempotency-Key"] == "" {
+			var done func()
+			identity, done = numberWrite(path)
+			defer done()
+		}
+		r.headers = with(r.headers, identity)
+		in, err = c.call(ctx, r)
+		return err
+	})
+	minute := time.Now().Unix() / 60
+	if strings.Contains(in.header.Get("Circlet-Warning"), "bucket_ttl") && c.warnedIn.Swap(minute) != minute {
+		slog.Warn("circlet: a value may lack its bucket's TTL", "bucket", bucket)
+	}
+	return in, err
 }

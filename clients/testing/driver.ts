@@ -7,7 +7,9 @@ export interface Command {
   /**
    * `add` is an update that adds to a set of numbers, and `rewrite` one that changes nothing. `swap` and `remove`
    * read the key, and then compare and set or delete. `lock` emits its token, and perhaps `lost`, and ends after `unlock`.
-   * `turn` releases a lock as soon as it has it, and returns its token.
+   * `turn` releases a lock as soon as it has it, and returns its token. `keep` is an update that returns "unchanged".
+   * `follow` is a watch that emits entries and cursors. `transfer` moves an amount from the key `a` to `b` with `transact`,
+   * and returns both balances, or fails with `too_poor`.
    */
   readonly op:
     | 'get'
@@ -26,6 +28,26 @@ export interface Command {
     | 'lock'
     | 'unlock'
     | 'turn'
+    | 'has'
+    | 'entry'
+    | 'entries'
+    | 'folders'
+    | 'getMany'
+    | 'setMany'
+    | 'deleteMany'
+    | 'deleteAll'
+    | 'keep'
+    | 'take'
+    | 'put'
+    | 'patch'
+    | 'request'
+    | 'follow'
+    | 'holder'
+    | 'watchHolder'
+    | 'setLockValue'
+    | 'commit'
+    | 'snapshot'
+    | 'transfer'
     | 'close';
   /** Commands with the same name share a client, which the first of them configures. */
   readonly client: string;
@@ -43,7 +65,32 @@ export interface Command {
   readonly deadline?: number;
   readonly max?: number;
   readonly wait?: number;
-  readonly range?: { key?: string; prefix?: string; start?: string; end?: string; reverse?: boolean };
+  readonly range?: {
+    key?: string;
+    prefix?: string;
+    start?: string;
+    end?: string;
+    reverse?: boolean;
+    limit?: number;
+  };
+  /** `exists`, `absent`, an ETag or a revision. */
+  readonly if?: string;
+  readonly keepTtl?: boolean;
+  readonly contentType?: string;
+  readonly meta?: Record<string, string>;
+  readonly idempotencyKey?: string;
+  readonly quorum?: { r?: 'all'; w?: 'all'; pr?: 'one'; pw?: 'one'; sloppy?: boolean };
+  readonly keys?: readonly string[];
+  readonly cursor?: string;
+  readonly method?: 'GET' | 'PUT';
+  readonly path?: string;
+  readonly steps?: readonly Step[];
+}
+
+/** A step of `commit`. `checkLock` checks the token in `if`, or else the client's lock. */
+export interface Step extends Pick<Command, 'key' | 'value' | 'if' | 'ttl' | 'keepTtl' | 'max'> {
+  readonly op: 'check' | 'checkLock' | 'create' | 'set' | 'delete' | 'increment';
+  readonly bucket?: string;
 }
 
 /** A `result` or an `error` ends the command. */
@@ -51,7 +98,13 @@ export interface Reply {
   readonly event?: unknown;
   readonly current?: boolean;
   readonly result?: unknown;
-  readonly error?: { readonly code?: string; readonly unknown?: boolean; readonly message: string };
+  readonly error?: {
+    readonly code?: string;
+    readonly unknown?: boolean;
+    readonly message: string;
+    readonly key?: string;
+    readonly holder?: unknown;
+  };
 }
 
 export type Driver<C = Command> = (command: C, onReply: (reply: Reply) => void) => void;

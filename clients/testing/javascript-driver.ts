@@ -1,20 +1,90 @@
-import { type Circlet, type CircletError, connect } from 'circlet/client';
+import {
+  type Circlet,
+  CircletError,
+  connect,
+  type Entry,
+  type Lock,
+  type LockHolder,
+  type TransactionError,
+  UNCHANGED,
+} from 'circlet/client';
 import { all, union } from '../../client/testing/helpers.ts';
 import type { Command, Driver, Reply } from './driver.ts';
 
 const clients = new Map<string, Circlet>();
+const locks = new Map<string, Lock>();
 const unlocks = new Map<string, () => void>();
 
 export const javascriptDriver: Driver = (command, reply) => {
   perform(command, reply).then(
     (result) => reply({ result }),
-    ({ code, outcome, message }: CircletError) =>
-      reply({ error: { code, unknown: outcome === 'unknown', message } }),
+    ({ code, outcome, message, key, holder }: TransactionError) =>
+      reply({ error: { code, unknown: outcome === 'unknown', message, key, holder: holderOf(holder) } }),
   );
 };
 
+const holderOf = (holder: LockHolder | undefined): string[] =>
+  holder ? [String(holder.token), holder.value] : [];
+
+const entryOf = (entry: Partial<Entry<unknown>> | undefined): object | null =>
+  entry
+    ? {
+        ...entry,
+        revision: String(entry.revision ?? 0),
+        expiresAt: entry.expiresAt ? Date.parse(entry.expiresAt) : 0,
+      }
+    : null;
+
+const versionOf = (text = '') => (text.startsWith('"') ? { etag: text } : { revision: BigInt(text) });
+
+function conditionOf(text: string | undefined): object {
+  if (text === undefined) return {};
+  if (text === 'absent') return { ifAbsent: true };
+  if (text === 'exists') return { ifMatch: '*' };
+  return text.startsWith('"') ? { ifMatch: text } : { ifRevision: BigInt(text) };
+}
+
+async function commit(client: Circlet, { steps = [], idempotencyKey, ...command }: Command): Promise<object> {
+  const tx = client.transaction();
+  for (const { op, key, value, ...step } of steps) {
+    const keys = client.atomic(step.bucket ?? command.bucket);
+    const ttl = { ttlSeconds: step.ttl, keepTtl: step.keepTtl };
+    if (op === 'set' || op === 'create') tx[op](keys, key, value, ttl);
+    else if (op === 'delete') tx.delete(keys, key);
+    else if (op === 'increment') tx.increment(keys, key, Number(value), { ...ttl, max: step.max });
+    else if (op === 'checkLock' && step.if) tx.checkLock(keys, key, BigInt(step.if));
+    else if (op === 'checkLock') tx.checkLock(locks.get(command.client) as Lock);
+    else if (step.if === 'exists') tx.checkExists(keys, key);
+    else tx.check(keys, key, step.if === 'absent' ? undefined : versionOf(step.if));
+  }
+  const done = await tx.commit({ idempotencyKey });
+  const counter = done.counter(client.atomic(command.bucket), command.key) ?? 0;
+  return { etag: done.etag ?? '', revision: String(done.revision ?? 0), counter };
+}
+
+function transfer(client: Circlet, { bucket, value }: Command): Promise<unknown> {
+  const [keys, amount] = [client.atomic<number>(bucket), Number(value)];
+  return client.transact(async (tx) => {
+    const balances = async () => [(await tx.get(keys, 'a')) ?? 0, (await tx.get(keys, 'b')) ?? 0] as const;
+    const [a, b] = await balances();
+    if (amount > 0) tx.set(keys, 'a', a - amount).set(keys, 'b', b + amount);
+    if (a < amount) throw new CircletError('Too poor.', { code: 'too_poor' });
+    return await balances();
+  });
+}
+
 async function perform(command: Command, reply: (reply: Reply) => void): Promise<unknown> {
-  const { bucket, key, range, ttl: ttlSeconds } = command;
+  const {
+    bucket,
+    key,
+    range,
+    ttl: ttlSeconds,
+    keepTtl,
+    idempotencyKey,
+    contentType,
+    meta,
+    keys: names = [],
+  } = command;
   const value = command.value as number[];
   const client = clients.get(command.client) ?? connect({ url: command.urls, token: command.token });
   clients.set(command.client, client);
@@ -22,22 +92,34 @@ async function perform(command: Command, reply: (reply: Reply) => void): Promise
   const atomic = client.atomic<number[]>(bucket, options);
   const keys = command.atomic
     ? atomic
-    : client.bucket<number[]>(bucket, { ...options, merge: command.merge ? union : undefined });
+    : client.bucket<number[]>(bucket, {
+        ...options,
+        ...command.quorum,
+        merge: command.merge ? union : undefined,
+      });
+  const condition = conditionOf(command.if);
+  const kind = { atomic: command.atomic };
   const calls: Record<Command['op'], () => unknown> = {
     get: () => keys.get(key),
     set: async () =>
-      void (await (command.replace
-        ? client.raw.put(bucket, key, JSON.stringify(value), { replace: true })
-        : keys.set(key, value))),
-    delete: () => keys.delete(key),
-    touch: () => keys.touch(key),
+      void (await (command.replace || command.if || meta
+        ? client.raw.put(bucket, key, JSON.stringify(value), {
+            ...kind,
+            ...condition,
+            contentType,
+            meta,
+            replace: !command.atomic,
+          })
+        : keys.set(key, value, { keepTtl }))),
+    delete: () => (idempotencyKey ? atomic.delete(key, { idempotencyKey }) : keys.delete(key)),
+    touch: () => keys.touch(key, condition),
     ttl: async () => (await keys.getEntry(key))?.ttlSeconds,
     add: () => keys.update(key, (old: number[] = []) => union([old, value])),
     rewrite: async () => void (await keys.update(key, (old: number[] = []) => old, { keepTtl: true })),
-    increment: () => atomic.increment(key, Number(command.value), { max: command.max }),
+    increment: () => atomic.increment(key, Number(command.value), { max: command.max, idempotencyKey }),
     swap: async () => (await atomic.compareAndSet(key, await atomic.getEntry(key), value)) !== undefined,
     remove: async () => {
-      const entry = await atomic.getEntry(key);
+      const entry = command.if ? versionOf(command.if) : await atomic.getEntry(key);
       return entry && (await atomic.compareAndDelete(key, entry));
     },
     keys: () => all(keys.keys(range)),
@@ -47,7 +129,12 @@ async function perform(command: Command, reply: (reply: Reply) => void): Promise
         reply({ event: [change.type, change.key, change.value ?? null] });
     },
     lock: async () => {
-      await using lock = await atomic.lock(key, { ttlSeconds, waitMs: command.wait && command.wait * 1000 });
+      await using lock = await atomic.lock(key, {
+        ttlSeconds,
+        waitMs: command.wait && command.wait * 1000,
+        value: command.value as string | undefined,
+      });
+      locks.set(command.client, lock);
       const onLost = (): void => reply({ event: 'lost' });
       reply({ event: String(lock.token) });
       lock.signal.addEventListener('abort', onLost);
@@ -56,6 +143,53 @@ async function perform(command: Command, reply: (reply: Reply) => void): Promise
     },
     turn: () => atomic.withLock(key, ({ token }) => String(token), { ttlSeconds }),
     unlock: () => unlocks.get(command.client)?.(),
+    has: () => keys.has(key),
+    entry: async () => ({
+      ...(await client.raw.get(bucket, key, kind)).siblings[0],
+      ...entryOf(await keys.getEntry(key)),
+    }),
+    entries: async () =>
+      (await client.raw.keyPage(bucket, { ...kind, values: true })).objects.map((read) =>
+        entryOf({ ...read.siblings[0], ...read } as Entry<unknown>),
+      ),
+    folders: async () => {
+      const page = await client.raw.keyPage(bucket, { ...kind, ...range, delimiter: '/' });
+      const sorted = [...page.keys, ...page.prefixes].toSorted();
+      return range?.reverse ? sorted.toReversed() : sorted;
+    },
+    getMany: async () => Object.fromEntries(await keys.getMany(names)),
+    setMany: () => keys.setMany(names.map((name) => [name, value] as const)),
+    deleteMany: () => keys.deleteMany(names),
+    deleteAll: () => keys.deleteAll(range),
+    keep: () => keys.update(key, () => UNCHANGED),
+    take: () => atomic.take(key),
+    put: async () => entryOf(await atomic.set(key, value)),
+    patch: async () => entryOf(await atomic.patch(key, [{ op: 'set', path: ['field'], value }], condition)),
+    request: async () => {
+      const headers = { 'content-type': 'application/json' };
+      const { status, body } = await client.raw.request({
+        method: command.method,
+        path: command.path ?? '',
+        headers,
+        body: command.value as string | undefined,
+      });
+      return [status, new TextDecoder().decode(body)];
+    },
+    follow: async () => {
+      for await (const change of keys.watch({
+        cursor: command.cursor,
+        onStatus: ({ cursor }) => reply({ event: cursor ?? '' }),
+      }))
+        reply({ event: entryOf(change) });
+    },
+    holder: async () => holderOf(await atomic.holder(key)),
+    watchHolder: async () => {
+      for await (const holder of atomic.watchHolder(key)) reply({ event: holderOf(holder) });
+    },
+    setLockValue: () => locks.get(command.client)?.setValue(command.value as string),
+    commit: () => commit(client, command),
+    snapshot: async () => (await client.snapshot(names.map((name) => [atomic, name] as const))).map(entryOf),
+    transfer: () => transfer(client, command),
     close: () => client.close(),
   };
   return await calls[command.op]();

@@ -2,7 +2,6 @@ import { setTimeout as delay } from 'node:timers/promises';
 import {
   afterForwarding,
   cutResponse,
-  drop,
   type Fault,
   type FaultProxy,
   loseResponse,
@@ -35,35 +34,36 @@ export interface Stage {
 /** The keys of the bucket `listed`, which fill more than a page. */
 export const LISTED_KEYS = range(1005).map((i) => `day ${1000 + i}`);
 
-const ATOMIC = { atomic: true };
-const ONE = { atomic: true, value: 1 };
+export const ATOMIC = { atomic: true };
+export const ONE = { atomic: true, value: 1 };
 /** Python and Go keep trying until the deadline. This one leaves JavaScript time for its six attempts. */
 const IN_VAIN = { deadline: 6 };
-const ODD_KEY = 'a b+c/../%2F?#&=ü\u2028\u0085😀';
-const problem = (status: number, code: string, fields: object): Fault =>
+export const ODD_KEY = 'a b+c/../%2F?#&=ü\u2028\u0085😀';
+export const problem = (status: number, code: string, fields: object): Fault =>
   respond(
     status,
     { type: `urn:circlet:problem:${code}`, code, status, detail: 'Made up.', ...fields },
     { 'content-type': 'application/problem+json', 'circlet-trace-id': '1' },
   );
-const FORBIDDEN = problem(403, 'forbidden', { outcome: 'none' });
+export const FORBIDDEN = problem(403, 'forbidden', { outcome: 'none' });
 /** A get to which only `got` owners replied. */
 const unanswered = (got: number, fields?: object): Fault =>
   problem(504, 'timeout', { need: 2, got, ...fields });
 
-const soon = (check: () => unknown) => vi.waitFor(check, { timeout: 40_000, interval: 20 });
+export const soon = (check: () => unknown) => vi.waitFor(check, { timeout: 40_000, interval: 20 });
 const untilCurrent = (watch: Running) => soon(() => expect(watch.current).toBe(true));
-const untilEvent = (running: Running, event: unknown) =>
+export const untilEvent = (running: Running, event: unknown) =>
   soon(() => expect(running.events).toContainEqual(event));
-const expectFailure = (call: Promise<unknown>, error: object) => expect(call).rejects.toMatchObject(error);
+export const expectFailure = (call: Promise<unknown>, error: object) =>
+  expect(call).rejects.toMatchObject(error);
 
-async function tokenOf(lock: Running): Promise<bigint> {
+export async function tokenOf(lock: Running): Promise<bigint> {
   await Promise.race([lock.done, untilEvent(lock, expect.any(String))]);
   return BigInt(lock.events[0] as string);
 }
 
 /** Keeps a watch away while `work` runs. */
-async function whileAway(proxy: FaultProxy, work: () => Promise<unknown>): Promise<void> {
+export async function whileAway(proxy: FaultProxy, work: () => Promise<unknown>): Promise<void> {
   proxy.fault = () => respond(404);
   proxy.cut();
   await work();
@@ -255,17 +255,6 @@ export const SCENARIOS: Record<string, (stage: Stage) => Promise<void>> = {
     expect(await owner.release()).toBe(true);
   },
 
-  async 'a lock is acquired and released twice although responses are lost'({ call, begin, proxy }) {
-    for (const _ of range(2)) {
-      proxy.next(loseResponse);
-      const lock = begin('lock', { atomic: true, ttl: 600, wait: 30 });
-      await tokenOf(lock);
-      proxy.next(loseResponse);
-      await call('unlock');
-      expect(await lock.done).toBeNull();
-    }
-  },
-
   async 'a lock whose lease ended before its response arrived is not used'({
     call,
     begin,
@@ -317,25 +306,6 @@ export const SCENARIOS: Record<string, (stage: Stage) => Promise<void>> = {
     expect(await direct.atomic(bucket).withLock('k', () => 'free', { waitMs: 30_000 })).toBe('free');
   },
 
-  async 'values are set, replaced, touched and deleted'({ call, proxy }) {
-    for (const atomic of [false, true]) {
-      expect(await call('get', { atomic })).toBeNull();
-      expect(await call('touch', { atomic, ttl: 60 })).toBe(false);
-      for (const value of [1, 2]) await call('set', { atomic, value, ttl: 1000 });
-      expect(await call('get', { atomic })).toBe(2);
-      expect(await call('ttl', { atomic })).toBeCloseTo(1000, -2);
-      expect(await call('touch', { atomic, ttl: 5000 })).toBe(true);
-      expect(await call('ttl', { atomic })).toBeCloseTo(5000, -2);
-      expect(await call('delete', { atomic })).toBe(true);
-      expect(await call('delete', { atomic })).toBe(false);
-      await call('add', { atomic, value: [3] });
-      expect(await call('get', { atomic })).toEqual([3]);
-    }
-    expect(new Set(proxy.seen.map(({ headers }) => headers.authorization))).toEqual(
-      new Set(['Bearer secret']),
-    );
-  },
-
   async 'odd keys and JSON are stored as JavaScript stores them'({ call, direct, bucket }) {
     const value = { a: [1, 2.5, null, true], b: '<Grüße> 😀\n' };
     await call('set', { key: ODD_KEY, value });
@@ -359,20 +329,6 @@ export const SCENARIOS: Record<string, (stage: Stage) => Promise<void>> = {
       expect(siblings).toMatchObject([{ ...kept, ttlSeconds: expect.closeTo(1000, -2) }]);
       expect(new TextDecoder().decode(siblings[0]?.value)).toBe(text);
     }
-  },
-
-  async 'siblings are a conflict unless they are equal or merged'({ call, direct, bucket }) {
-    for (const _ of range(2)) await direct.raw.put(bucket, 'k', '[1]');
-    expect(await call('get')).toEqual([1]);
-    await direct.raw.put(bucket, 'k', '[2]');
-    await expectFailure(call('get'), { code: 'conflict' });
-    expect(await call('items', { merge: true })).toEqual([['k', [1, 2]]]);
-    await call('add', { merge: true, value: [3] });
-    expect(await call('get')).toEqual([1, 2, 3]);
-    await call('delete');
-    await direct.raw.put(bucket, 'k', '[4]');
-    await expectFailure(call('get'), { code: 'conflict' });
-    expect(await call('get', { merge: true })).toEqual([4]);
   },
 
   async 'a read that omits siblings fails, and an update works through them'({
@@ -416,18 +372,6 @@ export const SCENARIOS: Record<string, (stage: Stage) => Promise<void>> = {
     const [first, retry] = proxy.sent('PUT');
     expect(first?.headers['circlet-retry']).toBeUndefined();
     expect(retry?.headers['circlet-retry']).toBe(retry?.query.has('replace') ? 'true' : undefined);
-  },
-
-  async 'compare-and-set tells its own lost attempt from a rival'({ call, proxy, direct, bucket }) {
-    const rival: Fault = (forward) => direct.atomic(bucket).set('k', [7]).then(forward);
-    proxy.failNext('PUT', loseResponse, rival, drop, rival, rival);
-    expect(await call('swap', ONE)).toBe(true);
-    expect(await call('swap', ONE)).toBe(false);
-    await direct.atomic(bucket).delete('k');
-    expect(await call('add', { atomic: true, value: [8] })).toEqual([7, 8]);
-    proxy.failNext('DELETE', rival);
-    expect(await call('remove', ATOMIC)).toBe(false);
-    expect(await call('remove', ATOMIC)).toBe(true);
   },
 
   async 'an error says whether the outcome is unknown, and names no key or token'({ call, proxy }) {
@@ -481,13 +425,6 @@ export const SCENARIOS: Record<string, (stage: Stage) => Promise<void>> = {
     const page = { bucket, keys: [], cursor: null, complete: false, missing: [0] };
     proxy.failNext('GET', respond(200, page, { 'circlet-trace-id': '1' }));
     expect(await call('keys')).toEqual(['k']);
-  },
-
-  async 'a listing follows its pages and bounds'({ call }) {
-    const bucket = 'listed';
-    expect(await call('keys', { bucket })).toEqual(LISTED_KEYS);
-    const bounds = { start: 'day 1001', end: 'day 1003', reverse: true };
-    expect(await call('keys', { bucket, range: bounds })).toEqual(['day 1002', 'day 1001']);
   },
 
   async 'a watch takes long lines and bad values, resumes, and ends on a final refusal'({

@@ -1,7 +1,7 @@
 """The Python client of Circlet. The manual is docs/reference/python.md."""
 
 from ._atomic import AsyncAtomic
-from ._blocking import Atomic, Bucket, Circlet
+from ._blocking import Atomic, Attempt, Bucket, Circlet, Transaction
 from ._bucket import AsyncBucket
 from ._client import AsyncCirclet, Response
 from ._conditions import ABSENT, EXISTS, Condition
@@ -20,6 +20,8 @@ from ._errors import (
 from ._keys import UNCHANGED, Unchanged
 from ._lease import Lock
 from ._patch import Operation, Patched
+from ._transact import AsyncAttempt
+from ._transaction import AsyncTransaction, Committed
 from ._values import Codec, Entry, Revision
 from ._watch import Change
 
@@ -28,15 +30,19 @@ __all__ = [
     "EXISTS",
     "UNCHANGED",
     "AsyncAtomic",
+    "AsyncAttempt",
     "AsyncBucket",
     "AsyncCirclet",
+    "AsyncTransaction",
     "Atomic",
+    "Attempt",
     "BatchError",
     "Bucket",
     "Change",
     "Circlet",
     "CircletError",
     "Codec",
+    "Committed",
     "Condition",
     "ConflictError",
     "Entry",
@@ -51,6 +57,7 @@ __all__ = [
     "PreconditionFailedError",
     "Response",
     "Revision",
+    "Transaction",
     "UnavailableError",
     "Unchanged",
 ]

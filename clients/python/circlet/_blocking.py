@@ -3,15 +3,18 @@
 from collections.abc import AsyncGenerator, Awaitable, Callable, Generator, Sequence
 from contextlib import AbstractAsyncContextManager, AbstractContextManager, ContextDecorator
 from functools import update_wrapper
-from inspect import signature
+from inspect import iscoroutine, signature
 from typing import Any, Concatenate, Generic, ParamSpec, Protocol, Self, TypeVar, Unpack, overload
 
 from ._atomic import AsyncAtomic
 from ._bucket import AsyncBucket
 from ._client import AsyncCirclet, Quorum
+from ._errors import CircletError
 from ._http import Options
 from ._io import run
 from ._keys import Untyped, _Keys
+from ._transact import AsyncAttempt
+from ._transaction import AsyncTransaction, Steps
 from ._values import Codec, Format, Merge, V
 
 P = ParamSpec("P")
@@ -140,6 +143,30 @@ class Atomic(_BlockingKeys[V]):
     watch_holder = _iterate(AsyncAtomic.watch_holder)
 
 
+class Transaction(Steps):
+    def __init__(self, inner: AsyncTransaction) -> None:
+        super().__init__(inner._http, inner._plan)
+        self._inner = inner
+
+    commit = _call(AsyncTransaction.commit)
+
+
+class Attempt(Steps):
+    """One run of the function of `transact`."""
+
+    def __init__(self, inner: AsyncAttempt) -> None:
+        super().__init__(inner._http, inner._plan)
+        self._inner = inner
+
+    @overload
+    def get(self, bucket: Atomic[V], key: str) -> V | None: ...
+    @overload
+    def get(self, bucket: Atomic[V], key: str, default: T) -> V | T: ...
+    def get(self, bucket: Atomic[Any], key: str, default: Any = None) -> Any:
+        """Returns the value, and makes the commit depend on it. It sees the attempt's own set and delete."""
+        return run(self._inner.get(bucket, key, default))
+
+
 class Circlet:
     """A blocking client. Threads and forked processes may share it."""
 
@@ -163,6 +190,23 @@ class Circlet:
         """Returns a bucket's atomic keys."""
         return Atomic(self._inner.atomic(name, format=format, codec=codec))
 
+    def transaction(self) -> Transaction:
+        """Returns an empty transaction, whose steps change up to 64 atomic keys at one moment, or none."""
+        return Transaction(self._inner.transaction())
+
+    def transact(self, work: Callable[[Attempt], T], *, deadline: float | None = None) -> T:
+        """Commits the steps of `work`, which runs again if a key that it has read has changed."""
+
+        async def attempt(inner: AsyncAttempt) -> T:
+            result = work(Attempt(inner))
+            if iscoroutine(result):
+                result.close()
+                raise CircletError("invalid_parameter", "An async function needs AsyncCirclet.")
+            return result
+
+        return run(self._inner.transact(attempt, deadline=deadline))
+
+    snapshot = _call(AsyncCirclet.snapshot)
     request = _call(AsyncCirclet.request)
     close = _call(AsyncCirclet.aclose)
 

@@ -1,15 +1,19 @@
 import re
-from collections.abc import Mapping, Sequence
+from collections.abc import Awaitable, Callable, Iterable, Mapping, Sequence
 from dataclasses import dataclass
-from typing import Literal, Self, TypedDict, Unpack
+from typing import Any, Literal, Self, TypedDict, TypeVar, Unpack
 from urllib.parse import parse_qs
 
 from ._atomic import AsyncAtomic
 from ._bucket import AsyncBucket
 from ._errors import CircletError
 from ._http import Http, Options, Request
-from ._values import Codec, Format, Merge, V, Values
+from ._transact import AsyncAttempt, transact
+from ._transaction import AsyncTransaction, Handle, keys_of, name_of, snapshot
+from ._transaction_plan import Plan
+from ._values import Codec, Entry, Format, Merge, V, Values
 
+T = TypeVar("T")
 Replicas = int | Literal["one", "quorum", "all"]
 
 
@@ -51,6 +55,25 @@ class AsyncCirclet:
     def atomic(self, name: str, *, format: Format = "json", codec: Codec[V] | None = None) -> AsyncAtomic[V]:
         """Returns a bucket's atomic keys."""
         return AsyncAtomic(self._http, name, Values(format, codec))
+
+    def transaction(self) -> AsyncTransaction:
+        """Returns an empty transaction, whose steps change up to 64 atomic keys at one moment, or none."""
+        return AsyncTransaction(self._http, Plan())
+
+    async def transact(
+        self, work: Callable[[AsyncAttempt], Awaitable[T]], *, deadline: float | None = None
+    ) -> T:
+        """Commits the steps of `work`, which runs again if a key that it has read has changed."""
+        return await transact(self._http, work, self._http.end(deadline))
+
+    async def snapshot(
+        self, keys: Iterable[tuple["Handle[Any]", str]], *, deadline: float | None = None
+    ) -> list[Entry | None]:
+        """Reads up to 64 atomic keys at one moment."""
+        pairs = [(keys_of(self._http, bucket), key) for bucket, key in keys]
+        names = [name_of(self._http, bucket, key) for bucket, key in pairs]
+        states = await snapshot(self._http, names, self._http.end(deadline))
+        return [bucket._values.resolve(state) for (bucket, _), state in zip(pairs, states, strict=True)]
 
     async def request(
         self,

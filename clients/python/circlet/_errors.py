@@ -11,6 +11,9 @@ REDIRECTS = (301, 302, 307, 308)
 class CircletError(Exception):
     """A failed call. Its message holds no key, value or token."""
 
+    bucket: str | None = None
+    key: str | None = None
+    """Where a transaction was refused."""
     _attempts = math.inf
     """How many attempts the cause is worth. A wrong URL or certificate must not use up a long deadline."""
 

@@ -9,6 +9,7 @@ from ._errors import CircletError, Holder, problem_error
 from ._http import ATTEMPT_SECONDS, Http, Request, backoff
 
 WAIT_SECONDS = 10
+POLL_SECONDS_MIN = 0.2
 
 
 def holder_of(response: httpx.Response) -> Holder | None:
@@ -36,14 +37,18 @@ async def watch_holder(http: Http, path: str) -> AsyncGenerator[Holder | None, N
             response = await http.send(request, monotonic() + request.waits + ATTEMPT_SECONDS)
         except CircletError as error:
             # A token can expire during a wait, and the next request has a fresh one.
-            if not (error.transient or request.waits):
+            # During an upgrade, a request can reach a coordinator that lacks the route.
+            if not (error.transient or request.waits or error.code == "method_not_allowed"):
                 raise
             http.warn(f"The watch of a lock goes on after {error}")
             failures += 1
             await http.io.sleep(backoff(failures + 1))
             continue
         failures = 0
-        if response.status_code != 304 and http.closings == closings:
-            previous, known = known, response
-            if holder_of(known) != holder_of(previous):
-                yield holder_of(known)
+        if response.status_code == 304 or holder_of(response) == holder_of(known):
+            # A coordinator that shuts down ends every wait at once.
+            if request.waits:
+                await http.io.sleep(max(0, request.sent + POLL_SECONDS_MIN - monotonic()))
+        elif http.closings == closings:
+            known = response
+            yield holder_of(known)

@@ -253,7 +253,9 @@ class Http:
             error.outcome_unknown = unknown and request.method != "GET" and not request.only_reads
             if error.outcome_unknown and not request.is_repeatable:
                 break
-            if error.outcome_unknown and (replaces or request.path.startswith("/v1/atomic/")):
+            if error.outcome_unknown and (
+                replaces or request.path.startswith(("/v1/atomic/", "/v1/transaction"))
+            ):
                 request.headers["Circlet-Retry"] = "true"
             asked = headers.get("retry-after", "")
             pause = 0 if untried else backoff(failures) + (min(int(asked), 10) if asked.isdecimal() else 0)

@@ -100,6 +100,24 @@ def _raise_failures(results: Mapping[str, object], verb: str) -> None:
         raise error
 
 
+async def send(http: Http, request: Request, end: float) -> httpx.Response:
+    async with http.io.gate("", REQUESTS_MAX, end):
+        return await http.send(request, end, persists=True)
+
+
+async def write(
+    http: Http, request: Request, path: str, end: float, idempotency_key: str | None
+) -> httpx.Response:
+    """Numbers the request as a write of the key with this path."""
+    async with http.io.gate(path, WRITERS_MAX, end):
+        with process().writer(path) if idempotency_key is None else _named(idempotency_key) as identity:
+            request.headers |= identity
+            response = await send(http, request, end)
+    if "bucket_ttl" in response.headers.get("circlet-warning", ""):
+        http.warn(f"A value in bucket {path.split('/')[3]} may lack the bucket's TTL.")
+    return response
+
+
 class Untyped:
     """Only `Any` matches this type. It selects the overload of `get` whose result needs no check for None."""
 
@@ -388,8 +406,7 @@ class _Keys(ABC, Generic[V]):
         return self._request("PUT", key, kept | headers, body)
 
     async def _send(self, request: Request, end: float) -> httpx.Response:
-        async with self._http.io.gate("", REQUESTS_MAX, end):
-            return await self._http.send(request, end, persists=True)
+        return await send(self._http, request, end)
 
     async def _read(self, key: str, end: float) -> State:
         return state_of(await self._send(self._request("GET", key), end))
@@ -416,14 +433,4 @@ class _Keys(ABC, Generic[V]):
     async def _write(
         self, request: Request, end: float, idempotency_key: str | None = None
     ) -> httpx.Response:
-        async with self._http.io.gate(request.path, WRITERS_MAX, end):
-            with (
-                process().writer(request.path)
-                if idempotency_key is None
-                else _named(idempotency_key) as identity
-            ):
-                request.headers |= identity
-                response = await self._send(request, end)
-        if "bucket_ttl" in response.headers.get("circlet-warning", ""):
-            self._http.warn(f"A value in bucket {self._name} may lack the bucket's TTL.")
-        return response
+        return await write(self._http, request, request.path, end, idempotency_key)

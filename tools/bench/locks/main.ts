@@ -6,7 +6,14 @@ import { createInterface } from 'node:readline';
 import { setTimeout } from 'node:timers/promises';
 import { startCluster } from '@circlet/cluster/testing.ts';
 import { Argument, Command } from 'commander';
-import { GO_SOURCES, installPython, PYTHON, PYTHON_SOURCES, run, TOOLS } from '../../../clients/testing/install.ts';
+import {
+  GO_SOURCES,
+  installPython,
+  PYTHON,
+  PYTHON_SOURCES,
+  run,
+  TOOLS,
+} from '../../../clients/testing/install.ts';
 import { cpuUs } from '../runner/cpu.ts';
 import { aboveZero, againstOption, positive } from '../runner/flags.ts';
 import { type Row, tablePrinter } from '../runner/report.ts';
@@ -41,7 +48,12 @@ const HOLDERS: Readonly<Record<string, () => Promise<string[]>>> = {
 export const preset = new Command('bench:locks')
   .addArgument(new Argument('[clients...]', 'clients to run').choices(Object.keys(HOLDERS)))
   .option('--locks <n>', 'locks that the process holds', positive, 1_000)
-  .option('--seconds <n>', 'how long it holds them; a lock that is not renewed is lost after 13.5', aboveZero, 14)
+  .option(
+    '--seconds <n>',
+    'how long it holds them; a lock that is not renewed is lost after 13.5',
+    aboveZero,
+    14,
+  )
   .option('--share <n>', 'the share of that time in which it may run, as under a CPU limit', aboveZero, 1)
   .addOption(againstOption)
   .action(async (names: readonly string[], flags: Flags) => {
@@ -52,12 +64,21 @@ export const preset = new Command('bench:locks')
       const command = [...(await prepare()), cluster.url];
       printRow({ client: name, ...(await hold(command, PYTHON_SOURCES, flags)) });
       if (name === 'python' && flags.against !== undefined)
-        printRow({ client: 'python, other', ...(await hold(command, join(flags.against, 'clients/python'), flags)) });
+        printRow({
+          client: 'python, other',
+          ...(await hold(command, join(flags.against, 'clients/python'), flags)),
+        });
     }
   });
 
-async function hold([program = '', ...args]: readonly string[], PYTHONPATH: string, flags: Flags): Promise<Row> {
-  const child = spawn(program, [...args, randomUUID(), String(flags.locks)], { env: { ...process.env, PYTHONPATH } });
+async function hold(
+  [program = '', ...args]: readonly string[],
+  PYTHONPATH: string,
+  flags: Flags,
+): Promise<Row> {
+  const child = spawn(program, [...args, randomUUID(), String(flags.locks)], {
+    env: { ...process.env, PYTHONPATH },
+  });
   let log = '';
   child.stderr.on('data', (chunk) => (log = `${log}${chunk}`.slice(-2_000)));
   const lines = createInterface(child.stdout)[Symbol.asyncIterator]();
@@ -81,7 +102,13 @@ async function hold([program = '', ...args]: readonly string[], PYTHONPATH: stri
       await setTimeout(PERIOD_MS * flags.share);
     }
     const percent = (cpuUs([pid]) - beforeUs) / (performance.now() - beganMs) / 10;
-    return { locks: flags.locks, lost: await countLost(), 'CPU, % of a core': percent, threads, 'open files': files };
+    return {
+      locks: flags.locks,
+      lost: await countLost(),
+      'CPU, % of a core': percent,
+      threads,
+      'open files': files,
+    };
   } finally {
     child.kill('SIGKILL');
   }

@@ -2,32 +2,42 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
+	"fmt"
 	"iter"
 	"log"
 	"math"
 	"os"
 	"slices"
 	"strconv"
+	"sync"
 	"time"
 
 	"circlet"
 )
 
 type command struct {
-	ID                                 int
-	Client, Token, CA, Op, Bucket, Key string
-	URLs                               []string
-	Atomic, Merge                      bool
-	Value                              any
-	Deadline                           float64
-	TTL, Max                           int64
-	Wait                               *int
-	Range                              struct {
+	ID                                                    int
+	Client, Token, CA, Op, Bucket, Key                    string
+	URLs                                                  []string
+	Atomic, Merge                                         bool
+	Value                                                 any
+	Deadline                                              float64
+	TTL, Max                                              int64
+	Wait                                                  *int
+	If, ContentType, IdempotencyKey, Cursor, Method, Path string
+	KeepTTL                                               bool
+	Meta                                                  map[string]string
+	Quorum                                                circlet.Quorum
+	Keys                                                  []string
+	Steps                                                 []command
+	Range                                                 struct {
 		circlet.Range
-		Key string
+		Key    string
+		Prefix *string
 	}
 }
 
@@ -36,9 +46,18 @@ type session struct {
 	ctx    context.Context
 	close  func()
 	unlock chan struct{}
+	locks  sync.Map
 }
 
 type handle interface {
+	Has(context.Context, string) (bool, error)
+	GetMany(context.Context, []string) (map[string]any, error)
+	SetMany(context.Context, map[string]any, ...circlet.Option) error
+	DeleteMany(context.Context, []string) error
+	DeleteAll(context.Context) (int, error)
+	DeletePrefix(context.Context, string) (int, error)
+	KeysAndFolders(context.Context, circlet.Range, string) iter.Seq2[string, error]
+	WatchFrom(context.Context, circlet.Watch, string, func(string)) iter.Seq2[circlet.Change[any], error]
 	Get(context.Context, string) (any, error)
 	GetEntry(context.Context, string) (circlet.Entry[any], error)
 	Set(context.Context, string, any, ...circlet.Option) error
@@ -68,6 +87,116 @@ func union(lists []any) any {
 	return slices.Compact(slices.Sorted(slices.Values(slices.Concat(numbers...))))
 }
 
+func holderOf(holder *circlet.Holder) []string {
+	if holder == nil {
+		return []string{}
+	}
+	return []string{fmt.Sprint(holder.Token), holder.Value}
+}
+
+func entryOf[T any](e circlet.Entry[T]) map[string]any {
+	if e.ETag == "" {
+		return nil
+	}
+	return map[string]any{
+		"value": e.Value, "etag": e.ETag, "revision": fmt.Sprint(e.Revision), "expiresAt": max(0, e.ExpiresAt.UnixMilli()),
+		"contentType": e.ContentType(), "meta": e.Meta(),
+	}
+}
+
+func (c command) condition() circlet.Option {
+	switch revision, err := strconv.ParseUint(c.If, 10, 64); {
+	case err == nil:
+		return circlet.IfRevision(revision)
+	case c.If == "exists":
+		return circlet.IfExists()
+	case c.If == "absent":
+		return circlet.IfAbsent()
+	}
+	return circlet.IfMatch(c.If)
+}
+
+func (c command) options() (options []circlet.Option) {
+	if ttl := time.Duration(c.TTL) * time.Second; c.KeepTTL {
+		options = append(options, circlet.KeepTTLOr(ttl))
+	} else if ttl > 0 {
+		options = append(options, circlet.WithTTL(ttl))
+	}
+	if c.If != "" {
+		options = append(options, c.condition())
+	}
+	if c.Meta != nil {
+		options = append(options, circlet.WithMeta(c.Meta), circlet.WithContentType(c.ContentType))
+	}
+	if c.IdempotencyKey != "" {
+		options = append(options, circlet.WithIdempotencyKey(c.IdempotencyKey))
+	}
+	return options
+}
+
+func (s *session) lock(key string) *circlet.Lock {
+	lock, _ := s.locks.Load(key)
+	return lock.(*circlet.Lock)
+}
+
+func (s *session) commit(ctx context.Context, c command) (any, error) {
+	tx := s.client.Transaction()
+	for _, step := range c.Steps {
+		keys := circlet.NewAtomic[any](s.client, cmp.Or(step.Bucket, c.Bucket)).In(tx)
+		switch number, _ := strconv.ParseUint(step.If, 10, 64); {
+		case step.Op == "set":
+			keys.Set(step.Key, step.Value, step.options()...)
+		case step.Op == "create":
+			keys.Create(step.Key, step.Value, step.options()...)
+		case step.Op == "delete":
+			keys.Delete(step.Key)
+		case step.Op == "increment":
+			keys.IncrementWithin(step.Key, int64(step.Value.(float64)), math.MinInt64, cmp.Or(step.Max, math.MaxInt64), step.options()...)
+		case step.Op == "checkLock" && number > 0:
+			keys.CheckLock(step.Key, number)
+		case step.Op == "checkLock":
+			tx.CheckLock(s.lock(step.Key))
+		case number > 0:
+			keys.CheckRevision(step.Key, number)
+		case step.If == "exists":
+			keys.CheckExists(step.Key)
+		case step.If == "absent":
+			keys.Check(step.Key, circlet.Entry[any]{})
+		default:
+			keys.Check(step.Key, circlet.Entry[any]{ETag: step.If})
+		}
+	}
+	done, err := tx.Commit(ctx, c.options()...)
+	counter := done.Counter(circlet.NewAtomic[any](s.client, c.Bucket), c.Key)
+	return map[string]any{"etag": done.ETag, "revision": fmt.Sprint(done.Revision), "counter": counter}, err
+}
+
+func (s *session) transfer(ctx context.Context, c command) (balances [2]float64, err error) {
+	amount := c.Value.(float64)
+	err = s.client.Transact(ctx, func(tx *circlet.Transaction) error {
+		keys := circlet.NewAtomic[float64](s.client, c.Bucket).In(tx)
+		read := func() (err error) {
+			for i, key := range []string{"a", "b"} {
+				if balances[i], err = keys.Get(ctx, key); err != nil && !errors.Is(err, circlet.ErrNotFound) {
+					return err
+				}
+			}
+			return nil
+		}
+		if err := read(); err != nil {
+			return err
+		}
+		if amount > 0 {
+			keys.Set("a", balances[0]-amount).Set("b", balances[1]+amount)
+		}
+		if balances[0] < amount {
+			return &circlet.Error{Code: "too_poor"}
+		}
+		return read()
+	})
+	return balances, err
+}
+
 func (s *session) perform(c command) (any, error) {
 	ctx, ttl := s.ctx, time.Duration(c.TTL)*time.Second
 	if c.Deadline > 0 {
@@ -76,16 +205,15 @@ func (s *session) perform(c command) (any, error) {
 		defer cancel()
 	}
 	atomic := circlet.NewAtomic[any](s.client, c.Bucket)
-	var keys handle = circlet.NewBucket[any](s.client, c.Bucket, nil)
+	var keys handle = circlet.NewBucket[any](s.client, c.Bucket, nil).WithQuorum(c.Quorum)
 	if c.Atomic {
 		keys = atomic
 	} else if c.Merge {
-		keys = circlet.NewBucket(s.client, c.Bucket, union)
+		keys = circlet.NewBucket(s.client, c.Bucket, union).WithQuorum(c.Quorum)
 	}
-	var options []circlet.Option
-	if ttl > 0 {
-		options = append(options, circlet.WithTTL(ttl))
-	}
+	options := c.options()
+	text, _ := c.Value.(string)
+	c.Range.Range.Prefix = *cmp.Or(c.Range.Prefix, new(string))
 	listed := []any{}
 	switch c.Op {
 	case "get":
@@ -93,8 +221,14 @@ func (s *session) perform(c command) (any, error) {
 	case "set":
 		return nil, keys.Set(ctx, c.Key, c.Value, options...)
 	case "delete":
+		if len(options) > 0 {
+			return atomic.DeleteWith(ctx, c.Key, options...)
+		}
 		return keys.Delete(ctx, c.Key)
 	case "touch":
+		if c.If != "" {
+			return atomic.TouchIf(ctx, c.Key, ttl, c.condition())
+		}
 		return keys.Touch(ctx, c.Key, ttl)
 	case "ttl":
 		entry, err := keys.GetEntry(ctx, c.Key)
@@ -108,8 +242,15 @@ func (s *session) perform(c command) (any, error) {
 		if c.Max > 0 {
 			return atomic.IncrementWithin(ctx, c.Key, int64(c.Value.(float64)), math.MinInt64, c.Max)
 		}
-		return atomic.Increment(ctx, c.Key, int64(c.Value.(float64)))
+		return atomic.Increment(ctx, c.Key, int64(c.Value.(float64)), options...)
 	case "swap", "remove":
+		if c.If != "" {
+			deleted, err := atomic.DeleteWith(ctx, c.Key, options...)
+			if errors.Is(err, circlet.ErrPreconditionFailed) {
+				return false, nil
+			}
+			return deleted, err
+		}
 		entry, err := atomic.GetEntry(ctx, c.Key)
 		if err != nil && !errors.Is(err, circlet.ErrNotFound) {
 			return nil, err
@@ -118,25 +259,33 @@ func (s *session) perform(c command) (any, error) {
 			return atomic.CompareAndDelete(ctx, c.Key, entry)
 		}
 		return atomic.CompareAndSet(ctx, c.Key, entry, c.Value)
-	case "keys":
-		for key, err := range keys.Keys(ctx, c.Range.Range) {
+	case "keys", "folders":
+		names := keys.Keys(ctx, c.Range.Range)
+		if c.Op == "folders" {
+			names = keys.KeysAndFolders(ctx, c.Range.Range, "/")
+		}
+		for key, err := range names {
 			if err != nil {
 				return nil, err
 			}
 			listed = append(listed, key)
 		}
 		return listed, nil
-	case "items":
+	case "items", "entries":
 		for entry, err := range keys.Entries(ctx, c.Range.Range) {
 			if err != nil {
 				return nil, err
 			}
-			listed = append(listed, []any{entry.Key, entry.Value})
+			if c.Op == "entries" {
+				listed = append(listed, entryOf(entry))
+			} else {
+				listed = append(listed, []any{entry.Key, entry.Value})
+			}
 		}
 		return listed, nil
 	case "watch":
 		onStatus := func(current bool, _ error) { c.reply("current", current) }
-		for change, err := range keys.Watch(ctx, circlet.Watch{Key: c.Range.Key, Prefix: c.Range.Prefix, OnStatus: onStatus}) {
+		for change, err := range keys.Watch(ctx, circlet.Watch{Key: c.Range.Key, Prefix: c.Range.Range.Prefix, OnStatus: onStatus}) {
 			if err != nil {
 				return nil, err
 			}
@@ -150,11 +299,12 @@ func (s *session) perform(c command) (any, error) {
 			wait = time.Duration(*c.Wait) * time.Second
 		}
 		waiting, cancel := context.WithTimeout(ctx, wait)
-		lock, err := acquire(waiting, c.Key, options...)
+		lock, err := acquire(waiting, c.Key, append(options, circlet.WithLockValue(text))...)
 		cancel() // This must end neither the renewals nor the release.
 		if err != nil {
 			return nil, err
 		}
+		s.locks.Store(c.Key, lock)
 		c.reply("event", strconv.FormatUint(lock.Token, 10))
 		stop := context.AfterFunc(lock.Context(), func() { c.reply("event", "lost") })
 		<-s.unlock
@@ -168,6 +318,72 @@ func (s *session) perform(c command) (any, error) {
 		return strconv.FormatUint(lock.Token, 10), lock.Unlock()
 	case "unlock":
 		s.unlock <- struct{}{}
+	case "has":
+		return keys.Has(ctx, c.Key)
+	case "entry":
+		entry, err := keys.GetEntry(ctx, c.Key)
+		return entryOf(entry), err
+	case "getMany":
+		return keys.GetMany(ctx, c.Keys)
+	case "setMany":
+		values := map[string]any{}
+		for _, key := range c.Keys {
+			values[key] = c.Value
+		}
+		return nil, keys.SetMany(ctx, values, options...)
+	case "deleteMany":
+		return nil, keys.DeleteMany(ctx, c.Keys)
+	case "deleteAll":
+		if c.Range.Prefix == nil {
+			return keys.DeleteAll(ctx)
+		}
+		return keys.DeletePrefix(ctx, *c.Range.Prefix)
+	case "keep":
+		return keys.Update(ctx, c.Key, func(any) (any, error) { return nil, circlet.ErrUnchanged })
+	case "take":
+		return atomic.Take(ctx, c.Key)
+	case "put":
+		entry, err := atomic.Put(ctx, c.Key, c.Value)
+		return entryOf(entry), err
+	case "patch":
+		entry, err := atomic.PatchEntry(ctx, c.Key, []circlet.Operation{circlet.Path{"field"}.Set(c.Value)}, options...)
+		return entryOf(entry), err
+	case "request":
+		in, err := s.client.Do(ctx, c.Method, c.Path, map[string]string{"content-type": "application/json"}, []byte(text))
+		return []any{in.Status, string(in.Body)}, err
+	case "follow":
+		for change, err := range keys.WatchFrom(ctx, circlet.Watch{}, c.Cursor, func(cursor string) { c.reply("event", cursor) }) {
+			if err != nil {
+				return nil, err
+			}
+			c.reply("event", entryOf(change.Entry))
+		}
+	case "holder":
+		holder, err := atomic.Holder(ctx, c.Key)
+		return holderOf(holder), err
+	case "watchHolder":
+		for holder, err := range atomic.WatchHolder(ctx, c.Key) {
+			if err != nil {
+				return nil, err
+			}
+			c.reply("event", holderOf(holder))
+		}
+	case "setLockValue":
+		return nil, s.lock(c.Key).SetValue(ctx, text)
+	case "commit":
+		return s.commit(ctx, c)
+	case "snapshot":
+		entries, reads := make([]circlet.Entry[any], len(c.Keys)), []circlet.Read{}
+		for i, key := range c.Keys {
+			reads = append(reads, atomic.Into(key, &entries[i]))
+		}
+		err := s.client.Snapshot(ctx, reads...)
+		for _, entry := range entries {
+			listed = append(listed, entryOf(entry))
+		}
+		return listed, err
+	case "transfer":
+		return s.transfer(ctx, c)
 	case "close":
 		s.close()
 		s.client.Close()
@@ -184,7 +400,7 @@ func main() {
 			client, err := circlet.New(circlet.Config{URLs: c.URLs, Token: c.Token, CAFile: c.CA})
 			check(err)
 			ctx, cancel := context.WithCancel(context.Background())
-			sessions[c.Client] = &session{client, ctx, cancel, make(chan struct{})}
+			sessions[c.Client] = &session{client, ctx, cancel, make(chan struct{}), sync.Map{}}
 		}
 		go func(s *session) {
 			result, err := s.perform(c)
@@ -194,7 +410,9 @@ func main() {
 			}
 			failure := &circlet.Error{}
 			errors.As(err, &failure)
-			c.reply("error", map[string]any{"code": failure.Code, "unknown": circlet.OutcomeUnknown(err), "message": err.Error()})
+			refusal := &circlet.TransactionError{}
+			errors.As(err, &refusal)
+			c.reply("error", map[string]any{"code": failure.Code, "unknown": circlet.OutcomeUnknown(err), "message": err.Error(), "key": refusal.Key, "holder": holderOf(failure.Holder)})
 		}(sessions[c.Client])
 	}
 }

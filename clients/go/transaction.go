@@ -1,0 +1,227 @@
+package circlet
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"net/http"
+	"slices"
+)
+
+// Transaction changes up to 64 atomic keys at one moment, or none. [Atomic.In] adds its steps. It is for one goroutine.
+type Transaction struct {
+	client                     *Client
+	plan                       plan
+	reads                      map[keyName]state
+	err                        error // The first failure of a step.
+	hasSteps, isAttempt, ended bool
+}
+
+// TransactionError names a key at which a transaction was refused. Nothing was written. [errors.Is] finds the reason.
+type TransactionError struct {
+	Bucket, Key string
+	err         error
+}
+
+func (e *TransactionError) Error() string {
+	return fmt.Sprintf("%v The key is in bucket %q.", e.err, e.Bucket)
+}
+
+func (e *TransactionError) Unwrap() error { return e.err }
+
+// Committed has the version of every key that a transaction has written. That is zero if it only checked.
+type Committed struct {
+	ETag     string
+	Revision uint64
+	counters map[keyName]int64
+}
+
+// Counter returns the sum of the first increment of a key, or 0 if it had none. bucket is an [*Atomic].
+func (c Committed) Counter(bucket interface{ bucketName() string }, key string) int64 {
+	return c.counters[keyName{bucket.bucketName(), key}]
+}
+
+func (a *Atomic[T]) bucketName() string { return a.name }
+
+// Transaction returns an empty transaction. It holds nothing in the cluster, so it needs no rollback.
+func (c *Client) Transaction() *Transaction {
+	return &Transaction{client: c, plan: plan{checks: map[keyName]check{}, writes: map[keyName]write{}}, reads: map[keyName]state{}}
+}
+
+// CheckLock requires that the lock is still held. Otherwise the commit fails with [ErrLockLost].
+func (tx *Transaction) CheckLock(lock *Lock) {
+	NewAtomic[any](tx.client, lock.lease.names[0]).In(tx).CheckLock(lock.lease.names[1], lock.Token)
+}
+
+// Commit applies all steps, or none. It takes [WithIdempotencyKey], and can then be called again.
+func (tx *Transaction) Commit(ctx context.Context, options ...Option) (Committed, error) {
+	if tx.isAttempt {
+		tx.record(invalid("Transact commits when its function has returned. Do not call Commit."))
+	}
+	return tx.commit(ctx, combined(identityOption, options...))
+}
+
+func (tx *Transaction) commit(ctx context.Context, all Option) (done Committed, err error) {
+	tx.ended = true
+	names := tx.plan.keys()
+	operations := make([]any, len(names))
+	for i, at := range names {
+		operations[i], err = tx.plan.operation(at)
+		tx.record(err)
+	}
+	if err = cmp.Or(tx.err, all.err); err != nil || len(names) == 0 {
+		return done, err
+	}
+	r := request{method: "POST", route: "transaction", onlyReads: len(tx.plan.written) == 0}.withJSON("operations", operations)
+	var in response
+	if r.onlyReads {
+		in, err = tx.client.call(ctx, r)
+	} else {
+		// A transaction is numbered and retried as a write of its primary.
+		r.headers["Idempotency-Key"] = all.idempotencyKey
+		primary := request{route: "atomic", names: []string{names[0].Bucket, names[0].Key}}
+		in, err = tx.client.write(ctx, r, names[0].Bucket, primary.path())
+	}
+	if e := details(err); e.operation != nil && uint(*e.operation) < uint(len(names)) && !e.Transient && !e.OutcomeUnknown {
+		return done, &TransactionError{names[*e.operation].Bucket, names[*e.operation].Key, err}
+	}
+	result, err := resultsOf[struct{ Counter int64 }](in, err, len(names))
+	if err != nil {
+		return done, err
+	}
+	done = Committed{result.ETag, result.Revision, map[keyName]int64{}}
+	for i, at := range names {
+		done.counters[at] = result.Results[i].Counter
+	}
+	return done, nil
+}
+
+// Transact calls work and commits its steps, provided that the keys that it has read are unchanged.
+// Otherwise it calls work again, until the deadline. If work returns an error, nothing is written.
+func (c *Client) Transact(ctx context.Context, work func(tx *Transaction) error) error {
+	ctx, cancel := bounded(ctx)
+	defer cancel()
+	for losses := 0; ; losses++ {
+		if isStale, err := c.Transaction().attempt(ctx, work); !isStale {
+			return err
+		}
+		if !sleep(ctx, backoff(losses)/10) {
+			return &Error{Code: "contention", Detail: "Other clients kept changing the keys that the transaction had read.", Transient: true, cause: ctx.Err()}
+		}
+	}
+}
+
+// attempt reads keys one by one, so it can see half of another transaction. What work concludes therefore
+// counts only once a commit or a snapshot has found all those keys unchanged.
+func (tx *Transaction) attempt(ctx context.Context, work func(*Transaction) error) (isStale bool, err error) {
+	tx.isAttempt = true
+	if err = work(tx); err != nil || !tx.hasSteps {
+		if err = cmp.Or(err, tx.err); len(tx.reads) < 2 || details(tx.err).Transient {
+			return false, err
+		}
+	} else {
+		_, err = tx.commit(ctx, Option{})
+		var refused *TransactionError
+		if !errors.As(err, &refused) {
+			return false, err
+		}
+		if _, wasRead := tx.reads[keyName{refused.Bucket, refused.Key}]; wasRead && details(err).Status == http.StatusPreconditionFailed {
+			return true, nil
+		}
+	}
+	names := slices.Collect(maps.Keys(tx.reads))
+	states, readErr := tx.client.snapshot(ctx, names)
+	for i, now := range states {
+		if now.ETag != tx.reads[names[i]].ETag {
+			return true, nil
+		}
+	}
+	return false, cmp.Or(readErr, err)
+}
+
+func (tx *Transaction) step(err error) {
+	if tx.ended {
+		err = invalid("This transaction has ended, and takes no more steps.")
+	}
+	tx.hasSteps = true
+	tx.record(err)
+}
+
+func (tx *Transaction) record(err error) { tx.err = cmp.Or(tx.err, err) }
+
+// owns refuses the handle of another client, which may belong to another cluster.
+func (c *Client) owns(ofHandle *Client) error {
+	if c != ofHandle {
+		return invalid("All buckets of a transaction or snapshot must belong to its client.")
+	}
+	return nil
+}
+
+// Read is one key of [Client.Snapshot].
+type Read struct {
+	client *Client
+	at     keyName
+	store  func(state) error
+}
+
+// Into makes a snapshot store the key's entry, which is the zero Entry if the key has no value.
+func (a *Atomic[T]) Into(key string, entry *Entry[T]) Read {
+	return Read{a.client, keyName{a.name, key}, func(s state) (err error) {
+		s.Key = key
+		if *entry, err = resolve[T](s, nil); errors.Is(err, ErrNotFound) {
+			return nil
+		}
+		return err
+	}}
+}
+
+// Snapshot reads up to 64 atomic keys at one moment.
+func (c *Client) Snapshot(ctx context.Context, reads ...Read) error {
+	var names []keyName
+	for _, read := range reads {
+		if err := cmp.Or(c.owns(read.client), read.at.validate()); err != nil {
+			return err
+		}
+		names = append(names, read.at)
+	}
+	states, err := c.snapshot(ctx, names)
+	for i, s := range states {
+		err = cmp.Or(err, reads[i].store(s))
+	}
+	return err
+}
+
+func (c *Client) snapshot(ctx context.Context, names []keyName) ([]state, error) {
+	if len(names) == 0 {
+		return nil, nil
+	}
+	in, err := c.call(ctx, request{method: "POST", route: "snapshot", onlyReads: true}.withJSON("keys", names))
+	result, err := resultsOf[state](in, err, len(names))
+	if err != nil {
+		details(err).OutcomeUnknown = false
+		return nil, err
+	}
+	return result.Results, nil
+}
+
+type results[R any] struct {
+	ETag     string
+	Revision uint64 `json:",string"`
+	Results  []R
+}
+
+func resultsOf[R any](in response, err error, count int) (body results[R], _ error) {
+	if details(err).Code == "no_route" {
+		const detail = "This coordinator has no transactions or snapshots. Upgrade the cluster, and give the URL without /v1."
+		return body, &Error{Code: "upgrade_required", Detail: detail, OutcomeUnknown: OutcomeUnknown(err), cause: err}
+	}
+	if err == nil {
+		err = parse(in.body, &body)
+	}
+	if err == nil && len(body.Results) != count {
+		err = &Error{Code: "unexpected_response", Detail: "The response lacks results.", OutcomeUnknown: true}
+	}
+	return body, err
+}

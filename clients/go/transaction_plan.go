@@ -1,0 +1,133 @@
+package circlet
+
+import (
+	"cmp"
+	"encoding/base64"
+	"encoding/json"
+	"slices"
+	"unicode/utf8"
+)
+
+const lockAlone = "A transaction that checks a lock can have no other step on the key of that lock."
+
+type keyName struct {
+	Bucket string `json:"bucket"`
+	Key    string `json:"key"`
+}
+
+// validate refuses a name that JSON would turn into another one.
+func (n keyName) validate() error {
+	if !utf8.ValidString(n.Bucket) || !utf8.ValidString(n.Key) {
+		return &Error{Code: "invalid_key", Detail: "A key or bucket name must be UTF-8."}
+	}
+	return nil
+}
+
+// check is what must be true of a key before the transaction. An empty string asks for nothing.
+type check struct {
+	exists                    bool
+	etag, revision, lockToken string
+	labels                    fields // Of the value that the caller has read. A put keeps them.
+}
+
+type write struct {
+	op, contentType string
+	body            []byte
+	operations      []json.RawMessage
+	options         Option
+}
+
+// plan merges the steps of a transaction, because a request has only one operation for each key.
+type plan struct {
+	checks           map[keyName]check
+	writes           map[keyName]write
+	checked, written []keyName // In the caller's order.
+}
+
+func (p *plan) check(at keyName, c check) error {
+	earlier, ok := p.checks[at]
+	if !ok {
+		earlier, p.checked = c, append(p.checked, at)
+	}
+	differ := func(a, b string) bool { return a != "" && b != "" && a != b }
+	areComparable := earlier.etag != "" && c.etag != "" || earlier.revision != "" && c.revision != ""
+	switch {
+	case (earlier.lockToken == "") != (c.lockToken == ""):
+		return invalid(lockAlone)
+	case earlier.lockToken != c.lockToken:
+		return contradiction(at, ErrLockLost)
+	case earlier.exists != c.exists || differ(earlier.etag, c.etag) || differ(earlier.revision, c.revision):
+		return contradiction(at, ErrPreconditionFailed)
+	case earlier.etag+earlier.revision != "" && c.etag+c.revision != "" && !areComparable:
+		return invalid("A transaction cannot check one key both by its ETag and by its revision.")
+	}
+	p.checks[at] = check{c.exists, cmp.Or(earlier.etag, c.etag), cmp.Or(earlier.revision, c.revision), c.lockToken, with(earlier.labels, c.labels)}
+	return nil
+}
+
+// checkFree requires that the key has no value after the steps so far.
+func (p *plan) checkFree(at keyName) error {
+	switch p.writes[at].op {
+	case "":
+		return p.check(at, check{})
+	case "delete":
+		return nil
+	}
+	return contradiction(at, ErrPreconditionFailed)
+}
+
+func (p *plan) write(at keyName, w write) error {
+	earlier, ok := p.writes[at]
+	switch {
+	case !ok:
+		p.written = append(p.written, at)
+	case (earlier.op == "patch") != (w.op == "patch"):
+		return invalid("A transaction cannot both patch or increment a key, and set or delete it. Set the final value instead.")
+	case w.op == "patch":
+		w.operations, w.options.ttl = append(earlier.operations, w.operations...), cmp.Or(earlier.options.ttl, w.options.ttl)
+	}
+	p.writes[at] = w
+	return w.options.err
+}
+
+// keys puts the written keys first, so that the first is the primary.
+func (p *plan) keys() []keyName {
+	return slices.Concat(p.written, slices.DeleteFunc(slices.Clone(p.checked), func(at keyName) bool { return p.writes[at].op != "" }))
+}
+
+func (p *plan) operation(at keyName) (map[string]any, error) {
+	w := p.writes[at]
+	o := map[string]any{"op": cmp.Or(w.op, "check"), "bucket": at.Bucket, "key": at.Key}
+	c, isChecked := p.checks[at]
+	switch {
+	case c.lockToken != "" && w.op != "":
+		return nil, invalid(lockAlone)
+	case c.lockToken != "":
+		o["ifLockToken"] = c.lockToken
+	case c.etag == "" && c.revision != "":
+		o["ifRevision"] = c.revision
+	case c.exists:
+		o["ifMatch"] = cmp.Or(c.etag, "*")
+	case isChecked:
+		o["ifNoneMatch"] = "*"
+	}
+	ttl, keeps := w.options.lifetime()
+	if ttl != "" {
+		o["ttlSeconds"] = json.Number(ttl)
+	}
+	if keeps {
+		o["keepTtl"] = true
+	}
+	switch w.op {
+	case "patch":
+		o["operations"] = w.operations
+	case "put":
+		labels := w.options.labels(w.contentType, c.labels)
+		o["valueBase64"], o["contentType"], o["meta"] = base64.StdEncoding.EncodeToString(w.body), labels["Content-Type"], metaOf(labels)
+	}
+	return o, at.validate()
+}
+
+func contradiction(at keyName, like *Error) error {
+	return &TransactionError{at.Bucket, at.Key, &Error{Code: like.Code, Detail: "A condition contradicts another step, or the value that was read."}}
+}

@@ -1,0 +1,180 @@
+"""Transactions and snapshots of atomic keys."""
+
+import json
+from base64 import b64encode
+from collections.abc import Iterable
+from dataclasses import dataclass, field
+from typing import TYPE_CHECKING, Any, Self, TypeAlias, overload
+
+from ._atomic import AsyncAtomic
+from ._conditions import ABSENT, Condition, condition_of
+from ._errors import CircletError
+from ._http import Http, Request, escape
+from ._keys import Keep, Seconds, Ttl, operations_request, send, whole, write
+from ._lease import Lock
+from ._patch import Operation, increment_of
+from ._transaction_plan import Fields, Name, Plan
+from ._values import Entry, Revision, State, V, revision_of
+
+if TYPE_CHECKING:
+    from ._blocking import Atomic
+
+Handle: TypeAlias = "AsyncAtomic[V] | Atomic[V]"
+
+
+def keys_of(http: Http, bucket: object) -> AsyncAtomic:
+    keys = getattr(bucket, "_inner", bucket)
+    # Another client's handle may belong to another cluster.
+    if not (isinstance(keys, AsyncAtomic) and keys._http is http):
+        raise CircletError(
+            "invalid_parameter", "Name each bucket by the result of atomic() of the same client."
+        )
+    return keys
+
+
+def name_of(http: Http, bucket: object, key: str) -> Name:
+    escape(key)
+    return keys_of(http, bucket)._bucket, key
+
+
+@dataclass(frozen=True)
+class Committed:
+    """The version of every key that a transaction has written. It has none if it only checked."""
+
+    etag: str | None = None
+    revision: Revision | None = None
+    _counters: dict[Name, int] = field(default_factory=dict, repr=False)
+
+    def counter(self, bucket: "Handle[Any]", key: str) -> int | None:
+        """Returns the sum of the key's first increment."""
+        keys = bucket if isinstance(bucket, AsyncAtomic) else bucket._inner
+        return self._counters.get((keys._bucket, key))
+
+
+class Steps:
+    """Steps chain, and send nothing. They encode their values at once."""
+
+    def __init__(self, http: Http, plan: Plan) -> None:
+        self._http, self._plan = http, plan
+
+    def check(self, bucket: "Handle[Any]", key: str, expected: Condition | None) -> Self:
+        """Requires that the key is as expected before the transaction, where None means no value."""
+        condition = condition_of(ABSENT if expected is None else expected)
+        self._plan.check(
+            self._name(bucket, key), condition, expected if isinstance(expected, Entry) else None
+        )
+        return self
+
+    @overload
+    def check_lock(self, lock: Lock, /) -> Self: ...
+    @overload
+    def check_lock(self, bucket: "Handle[Any]", key: str, token: int, /) -> Self: ...
+    def check_lock(self, lock: object, key: str = "", token: int = 0, /) -> Self:
+        """Requires that the lock is still held. Otherwise the commit raises `lock_lost`."""
+        name, token = (lock._names, lock.token) if isinstance(lock, Lock) else (self._name(lock, key), token)
+        self._plan.check(name, {"ifLockToken": str(token)})
+        return self
+
+    def set(self, bucket: "Handle[V]", key: str, value: V, *, ttl: Ttl = None) -> Self:
+        """Creates or replaces the value."""
+        content_type, body = keys_of(self._http, bucket)._values.encode(value)
+        put = {"op": "put", "contentType": content_type, "valueBase64": b64encode(body).decode()}
+        self._plan.write(self._name(bucket, key), put | _ttl_fields(ttl))
+        return self
+
+    def create(self, bucket: "Handle[V]", key: str, value: V, *, ttl: Ttl = None) -> Self:
+        """Like `set`, but requires that the key has no value."""
+        self._plan.check_free(self._name(bucket, key))
+        return self.set(bucket, key, value, ttl=ttl)
+
+    def delete(self, bucket: "Handle[Any]", key: str) -> Self:
+        self._plan.write(self._name(bucket, key), {"op": "delete"})
+        return self
+
+    def increment(
+        self,
+        bucket: "Handle[Any]",
+        key: str,
+        by: int = 1,
+        *,
+        min: int | None = None,
+        max: int | None = None,
+        ttl: Seconds | Keep | None = None,
+    ) -> Self:
+        """Adds to a counter. The result of the commit has the sum."""
+        return self.patch(bucket, key, [increment_of(by, min, max)], ttl=ttl)
+
+    def patch(
+        self,
+        bucket: "Handle[Any]",
+        key: str,
+        operations: Iterable[Operation],
+        *,
+        ttl: Seconds | Keep | None = None,
+    ) -> Self:
+        """Applies the operations to the stored JSON."""
+        copy = json.loads(operations_request("PATCH", "", ({"path": [], **each} for each in operations)).body)
+        self._plan.write(self._name(bucket, key), {"op": "patch", **copy, **_ttl_fields(ttl)})
+        return self
+
+    def _name(self, bucket: object, key: str) -> Name:
+        return name_of(self._http, bucket, key)
+
+
+class AsyncTransaction(Steps):
+    async def commit(self, *, idempotency_key: str | None = None, deadline: float | None = None) -> Committed:
+        """Applies all steps, or none. The error of a refusal has the `bucket` and `key` of a step."""
+        return await commit(self._http, self._plan, self._http.end(deadline), idempotency_key)
+
+
+def _ttl_fields(ttl: Ttl) -> Fields:
+    match ttl:
+        case None:
+            return {}
+        case "keep":
+            return {"keepTtl": True}
+        case ("keep", otherwise):
+            return {"keepTtl": True, "ttlSeconds": whole(otherwise)}
+    return {"ttlSeconds": whole(ttl)}
+
+
+async def commit(http: Http, plan: Plan, end: float, idempotency_key: str | None = None) -> Committed:
+    operations = plan.operations()
+    names = list(operations)
+    if not names:
+        return Committed()
+    request = operations_request("POST", "/v1/transaction", operations.values())
+    request.only_reads = not plan.writes
+    try:
+        if request.only_reads:
+            response = await send(http, request, end)
+        else:
+            # A transaction is numbered and retried as a write of its primary.
+            bucket, key = map(escape, names[0])
+            response = await write(http, request, f"/v1/atomic/{bucket}/{key}", end, idempotency_key)
+    except CircletError as error:
+        _explain_missing_route(error)
+        if "operation" in error.problem and not (error.transient or error.outcome_unknown):
+            error.bucket, error.key = names[error.problem["operation"]]
+        raise
+    body = response.json()
+    counters = {name: result.get("counter") for name, result in zip(names, body["results"], strict=True)}
+    return Committed(body.get("etag"), revision_of(body.get("revision")), counters)
+
+
+async def snapshot(http: Http, names: list[Name], end: float) -> list[State]:
+    if not names:
+        return []
+    body = json.dumps({"keys": [{"bucket": bucket, "key": key} for bucket, key in names]}).encode()
+    request = Request("POST", "/v1/snapshot", {}, {"Content-Type": "application/json"}, body, only_reads=True)
+    try:
+        return list((await send(http, request, end)).json()["results"])
+    except CircletError as error:
+        _explain_missing_route(error)
+        raise
+
+
+def _explain_missing_route(error: CircletError) -> None:
+    if error.code == "no_route":
+        detail = "This coordinator has no transactions. Upgrade the cluster, and give the URL without /v1."
+        raise CircletError("upgrade_required", detail, unknown=error.outcome_unknown) from error

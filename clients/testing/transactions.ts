@@ -1,0 +1,173 @@
+import { drop, type Fault, loseResponse } from '@circlet/cluster/testing/fault-proxy.ts';
+import { expect } from 'vitest';
+import { all, range } from '../../client/testing/helpers.ts';
+import type { Step } from './driver.ts';
+import {
+  ATOMIC,
+  expectFailure,
+  FORBIDDEN,
+  ODD_KEY,
+  ONE,
+  problem,
+  type SCENARIOS,
+  type Stage,
+  tokenOf,
+} from './scenarios.ts';
+
+const COUNT: Step = { op: 'increment', key: 'k', value: 1 };
+const set = (key: string, value: unknown = 1): Step => ({ op: 'set', key, value });
+const check = (key: string, condition: string): Step => ({ op: 'check', key, if: condition });
+
+const stored = async ({ direct, bucket }: Stage) =>
+  Object.fromEntries(await all(direct.atomic(bucket).entries()));
+
+/** Sets both balances before the request goes on. */
+function rival({ direct, bucket }: Stage, a: number, b: number): Fault {
+  const keys = direct.atomic(bucket);
+  return (forward) => direct.transaction().set(keys, 'a', a).set(keys, 'b', b).commit().then(forward);
+}
+
+/** The rows of `CAPABILITIES` about several keys at one moment. */
+export const TRANSACTIONS: typeof SCENARIOS = {
+  async 'Commit a transaction: steps on one key merge, and all keys get one version'(stage) {
+    const { call, direct, bucket } = stage;
+    const { etag, revision } = await direct.atomic(bucket).set('old', 0);
+    await direct.atomic(bucket).set('kept', 0, { ttlSeconds: 1000 });
+    expect(await call('commit', { steps: [] })).toMatchObject({ etag: '' });
+    expect(await call('commit', { steps: [check('old', etag), check('k', 'absent')] })).toMatchObject({
+      etag: '',
+    });
+    const steps: Step[] = [
+      check('old', 'exists'),
+      set('old'),
+      { op: 'delete', key: 'old' },
+      check('old', String(revision)),
+      COUNT,
+      COUNT,
+      { op: 'delete', key: 'kept' },
+      { op: 'create', key: 'kept', value: 7, keepTtl: true, ttl: 5000 },
+      { op: 'create', bucket: `${bucket} ü`, key: ODD_KEY, value: ['ü'], ttl: 3000 },
+    ];
+    const done = await call('commit', { steps });
+    const created = await direct.atomic(`${bucket} ü`).getEntry(ODD_KEY);
+    expect(created).toMatchObject({ value: ['ü'], ttlSeconds: expect.closeTo(3000, -3) });
+    expect(done).toEqual({ etag: created?.etag, revision: String(created?.revision), counter: 1 });
+    expect(await stored(stage)).toEqual({ k: 2, kept: 7 });
+    expect(await call('ttl', { atomic: true, key: 'kept' })).toBeCloseTo(1000, -3);
+  },
+
+  async 'Commit a transaction: a refusal names its key, and writes nothing'(stage) {
+    const key = 'secret';
+    const stale = await stage.direct.atomic(stage.bucket).set(key, 0);
+    await stage.call('set', { ...ONE, key });
+    const refusals: [string, ...Step[]][] = [
+      ['precondition_failed', { op: 'create', key, value: 2 }],
+      ['precondition_failed', check(key, stale.etag), check(key, 'exists')],
+      ['precondition_failed', check(key, String(stale.revision))],
+      ['precondition_failed', check(key, 'absent'), check(key, 'exists')],
+      ['precondition_failed', set(key), { op: 'create', key, value: 2 }],
+      ['out_of_range', { ...COUNT, key, max: 1 }],
+    ];
+    const message = expect.not.stringContaining(key);
+    for (const [code, ...steps] of refusals)
+      await expectFailure(stage.call('commit', { steps: [COUNT, ...steps, set('z')] }), {
+        code,
+        key,
+        unknown: false,
+        message,
+      });
+    for (const steps of [[COUNT, set('k')], range(65).map((i) => set(String(i)))])
+      await expectFailure(stage.call('commit', { steps }), { code: 'invalid_parameter' });
+    expect(await stored(stage)).toEqual({ [key]: 1 });
+  },
+
+  async 'Commit a transaction: it counts once after a lost response, among single writes of its first key'(
+    stage,
+  ) {
+    const { call, proxy } = stage;
+    const steps = [check('none', 'absent'), COUNT, { ...COUNT, key: 'other' }];
+    for (const counter of [2, 4]) {
+      await call('increment', ONE);
+      proxy.next(loseResponse);
+      expect(await call('commit', { steps })).toMatchObject({ counter });
+    }
+    for (const _ of range(2))
+      expect(await call('commit', { steps, idempotencyKey: 'order' })).toMatchObject({ counter: 5 });
+    proxy.next(drop);
+    await expectFailure(call('commit', { steps: [{ ...COUNT, max: 5 }, set('z')] }), {
+      code: 'out_of_range',
+      unknown: false,
+    });
+    expect(await stored(stage)).toEqual({ k: 5, other: 3 });
+  },
+
+  async 'Commit a transaction: an older coordinator is named as the cause'({ call, proxy }) {
+    proxy.fault = () => problem(404, 'not_found', { reason: 'no_route' });
+    for (const op of ['commit', 'snapshot'] as const)
+      await expectFailure(call(op, { atomic: true, steps: [COUNT], keys: ['k'] }), {
+        code: 'upgrade_required',
+        unknown: false,
+      });
+  },
+
+  async 'Commit only under a lock: a former holder writes nothing'({ call, begin }) {
+    const lock = begin('lock', { atomic: true, key: 'lock', ttl: 600 });
+    const held: Step = { op: 'checkLock', key: 'lock' };
+    const checks = [held, { ...held, if: String(await tokenOf(lock)) }];
+    for (const step of checks) await call('commit', { steps: [step, COUNT] });
+    await Promise.all([call('unlock'), lock.done]);
+    for (const step of checks)
+      await expectFailure(call('commit', { steps: [step, COUNT] }), { code: 'lock_lost', key: 'lock' });
+    expect(await call('get', ATOMIC)).toBe(2);
+  },
+
+  async 'Read several keys at one moment: one request returns their entries in order'({
+    call,
+    proxy,
+    direct,
+    bucket,
+  }) {
+    const { etag, revision } = await direct.atomic(bucket).set(ODD_KEY, 1);
+    const entry = { value: 1, etag, revision: String(revision) };
+    expect(await call('snapshot', { atomic: true, keys: [ODD_KEY, 'missing', ODD_KEY] })).toMatchObject([
+      entry,
+      null,
+      entry,
+    ]);
+    expect(new Set(proxy.seen.map(({ path }) => path))).toEqual(new Set(['/v1/snapshot']));
+    proxy.next(loseResponse, FORBIDDEN);
+    await expectFailure(call('snapshot', { atomic: true, keys: ['k'] }), {
+      code: 'forbidden',
+      unknown: false,
+    });
+  },
+
+  async 'Read, compute and repeat: it repeats after a rival, and not after a lost response'(stage) {
+    const { call, proxy, direct, bucket } = stage;
+    const labels = { contentType: 'application/ld+json', meta: { city: 'Zürich' } };
+    await direct.raw.put(bucket, 'a', '10', { atomic: true, ...labels });
+    proxy.failNext('POST', (forward) => direct.atomic(bucket).set('b', 100).then(forward), loseResponse);
+    expect(await call('transfer', ONE)).toEqual([9, 101]);
+    proxy.failNext(
+      'POST',
+      loseResponse,
+      problem(412, 'precondition_failed', { operation: 0, outcome: 'none' }),
+      FORBIDDEN,
+    );
+    await expectFailure(call('transfer', ONE), { unknown: true });
+    proxy.next();
+    await Promise.all(range(4).map(() => call('transfer', ONE)));
+    expect(await stored(stage)).toEqual({ a: 4, b: 106 });
+    expect(await call('entry', { atomic: true, key: 'a' })).toMatchObject(labels);
+  },
+
+  async 'Read, compute and repeat: no result or error rests on half of another transaction'(stage) {
+    const { call, proxy } = stage;
+    proxy.next(undefined, rival(stage, 5, 5));
+    expect(await call('transfer', ONE)).toEqual([4, 6]);
+    proxy.next(undefined, rival(stage, 1, 9));
+    expect(await call('transfer', { atomic: true, value: 0 })).toEqual([1, 9]);
+    await expectFailure(call('transfer', { atomic: true, value: 2 }), { code: 'too_poor' });
+    expect(await stored(stage)).toEqual({ a: 1, b: 9 });
+  },
+};
