@@ -85,13 +85,18 @@ it.concurrent.each(['Python', 'asyncio', 'Go'] as const)(
   '%s: a private CA is trusted only if it is named',
   async (name) => {
     await using stack = new AsyncDisposableStack();
-    const { call, proxy } = await stageFor(DRIVERS[name], stack);
+    const { call, begin, proxy } = await stageFor(DRIVERS[name], stack);
     const given = { urls: [await withTls(proxy, stack)], atomic: true, value: 1 };
     await expect(call('increment', { ...given, client: 'without CA', deadline: 1 })).rejects.toMatchObject({
       code: 'unreachable',
       unknown: false,
     });
     expect(await call('increment', { ...given, ca: certificate.certFile })).toBe(1);
+    const lock = begin('lock', { atomic: true, key: 'lock', ttl: 9 });
+    await vi.waitFor(() => expect(proxy.sent('PUT')).not.toEqual([]), { timeout: 40_000 });
+    // Python would fall back on httpx if its own connections for renewals failed.
+    expect(proxy.sent('PUT')[0]?.headers.accept === undefined).toBe(name !== 'Go');
+    await Promise.all([call('unlock'), lock.done]);
   },
 );
 

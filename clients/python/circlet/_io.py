@@ -63,6 +63,8 @@ class _IO(Generic[T]):
     def __init__(self, tls: ssl.SSLContext) -> None:
         self.waiting_room = WaitingRoom()
         self.scheduler = Scheduler()
+        self.retries = Scheduler()
+        """For locks whose renewal has failed, so that they keep no thread from the others."""
         self.renewals = RenewalPool(tls)
         self._tls = tls
         self._idle: list[T] = []

@@ -6,6 +6,7 @@ import string
 import threading
 from collections.abc import Callable
 from concurrent.futures import Future
+from contextlib import suppress
 from functools import partial
 from time import monotonic
 from urllib.parse import quote
@@ -16,7 +17,7 @@ from ._errors import CircletError
 from ._http import ATTEMPT_SECONDS, Http, Request, escape, log
 from ._io import run
 from ._process import process
-from ._scheduler import Timer
+from ._scheduler import Job, Timer
 
 TRUSTED = 0.9  # The share of a lease that the client counts on, since clocks run at different rates.
 RENEW_WITH_LEFT = 0.6  # The share of a lease that is left when the client renews it.
@@ -92,7 +93,7 @@ class Lock:
         self._on_lost: Callable[[], object] | None = on_lost
         # Every renewal carries the value, which one through an older coordinator drops.
         self._value = value_headers(value) | {"Circlet-Lock-Sequence": "0"} if value else {}
-        self._scheduler = http.io.scheduler
+        self._scheduler, self._retries = http.io.scheduler, http.io.retries
         self._schedule()
 
     def _request(self, method: str) -> Request:
@@ -106,8 +107,14 @@ class Lock:
     def _schedule(self) -> None:
         with self._mutex:
             due = max(monotonic() + RENEW_PAUSE_SECONDS_MIN, self._end - self._ttl * RENEW_WITH_LEFT)
-            renew = partial(self._scheduler.submit, self._ttl / 3, self._renew)
+            renew = partial(self._submit, self._ttl / 3, self._renew)
             self._set_timers(self._scheduler.at(due, renew), self._scheduler.at(self._end, self._expire))
+
+    def _submit(self, within: float, job: Job) -> None:
+        if self._is_failing:
+            with suppress(RuntimeError):  # An interpreter that shuts down starts no thread.
+                return self._retries.submit(within, job)
+        self._scheduler.submit(within, job)
 
     def _set_timers(self, *timers: Timer) -> None:
         for timer in self._timers:
@@ -117,13 +124,15 @@ class Lock:
     def _renew(self) -> None:
         if not self.held:
             return
-        began, end = monotonic(), self._end
+        began = monotonic()
         # One request that hangs must leave time for another.
-        limit = min(end, began + min(ATTEMPT_SECONDS, self._ttl / 3))
+        limit = min(self._end, began + min(ATTEMPT_SECONDS, self._ttl / 3))
         try:
-            if self._is_failing or not run(self._http.try_renewal(self._request("PUT"), limit)):
+            if self._is_failing:
                 self._send("PUT", limit)
-            end, self._is_failing = began + self._ttl * TRUSTED, False
+                self._is_failing = False
+            else:
+                self._is_failing = not run(self._http.try_renewal(self._request("PUT"), limit))
         except CircletError as error:
             self._is_failing = True
             if not self._is_releasing:
@@ -132,7 +141,8 @@ class Lock:
                 self._lose()
         with self._mutex:
             if self.held:
-                self._end = end
+                if not self._is_failing:
+                    self._end = began + self._ttl * TRUSTED
                 self._schedule()
 
     def _expire(self) -> None:
@@ -165,6 +175,6 @@ class Lock:
 
         with self._mutex:
             self._is_releasing = True
-            self._scheduler.submit(min(RELEASE_SECONDS_MAX, self._ttl) / 3, release)
+            self._submit(min(RELEASE_SECONDS_MAX, self._ttl) / 3, release)
             self._set_timers()
         return released

@@ -54,10 +54,10 @@ class Scheduler:
     def submit(self, within: float, job: Job) -> None:
         """Queues a job that should run within so many seconds. The most urgent runs first."""
         with self._jobs_changed:
+            if self._workers < min(WORKERS_MAX, self._busy + len(self._jobs) + 1):
+                self._add_worker()
             heappush(self._jobs, (monotonic() + within, next(self._numbers), job))
             self._jobs_changed.notify()
-            if self._workers < min(WORKERS_MAX, self._busy + len(self._jobs)):
-                self._add_worker()
 
     def _add_worker(self) -> None:
         try:
