@@ -101,12 +101,10 @@ export const CAPABILITIES: typeof SCENARIOS = {
     }
   },
 
-  async "Ask whether a key exists: a proxy's response is no answer"({ call, proxy }) {
+  async 'Ask whether a key exists: a value of 0 counts'({ call }) {
     for (const atomic of KINDS) {
-      proxy.next(respond(304));
       expect(await call('has', { atomic })).toBe(false);
       await call('set', { atomic, value: 0 });
-      proxy.next(respond(404));
       expect(await call('has', { atomic })).toBe(true);
     }
   },
@@ -301,7 +299,7 @@ export const CAPABILITIES: typeof SCENARIOS = {
     await direct.atomic(bucket).delete('k');
     await expectFailure(call('setLockValue', { value: 'late' }), { code: 'lock_lost' });
     await untilEvent(lock, 'lost');
-    await call('unlock');
+    await Promise.all([call('unlock'), expectFailure(lock.done, { code: 'lock_lost' })]);
   },
 
   async 'Give a lock a value, and change it: a renewal makes up for a coordinator that ignores it'({
@@ -321,11 +319,10 @@ export const CAPABILITIES: typeof SCENARIOS = {
     await Promise.all([call('unlock'), lock.done]);
   },
 
-  async 'See who holds a lock: a get and a refusal name the holder'({ call, proxy, direct, bucket }) {
+  async 'See who holds a lock: a get and a refusal name the holder'({ call, direct, bucket }) {
     expect(await call('holder', ATOMIC)).toEqual([]);
     await using owner = await direct.atomic(bucket).lock('k', { value: 'secret', ttlSeconds: 600 });
     const holder = [String(owner.token), 'secret'];
-    proxy.next(respond(404));
     expect(await call('holder', ATOMIC)).toEqual(holder);
     const message = expect.not.stringContaining('secret');
     for (const wait of [0, 3])

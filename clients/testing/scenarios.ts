@@ -145,7 +145,7 @@ export const SCENARIOS: Record<string, (stage: Stage) => Promise<void>> = {
   },
 
   async "a proxy's response is never taken for a coordinator's"({ call, proxy }) {
-    const statuses = [200, 204, 300, 302, 307, 404, 412];
+    const statuses = [200, 204, 300, 302, 304, 307, 404, 412];
     proxy.fault = ({ path }) =>
       respond(
         Number(/status-(\d+)/.exec(path)?.[1]),
@@ -153,7 +153,7 @@ export const SCENARIOS: Record<string, (stage: Stage) => Promise<void>> = {
         { location: '/status-200/login' },
       );
     const calls = statuses.flatMap((status) =>
-      (['get', 'set', 'touch'] as const).map((op) =>
+      (['get', 'has', 'holder', 'set', 'touch'] as const).map((op) =>
         call(op, { ...ONE, ...IN_VAIN, key: `status-${status}/${op}`, ...(op === 'touch' && { ttl: 9 }) }),
       ),
     );

@@ -6,7 +6,8 @@ import unittest
 import uuid
 from collections.abc import Iterator
 from contextlib import contextmanager
-from typing import Any
+from functools import partial
+from typing import Any, cast
 from unittest.mock import patch
 
 import httpx
@@ -145,6 +146,23 @@ class Calls(WithBucket):
             self.assertEqual(codes, {"secret": "invalid_value", "a\0": "invalid_key"})
             self.assertEqual(error.values, {"good": 1})
             self.assertNotIn("secret", str(error))
+
+    def test_mistakes_that_would_write_the_wrong_thing_send_nothing(self) -> None:
+        ended = self.client.transact(lambda tx: tx)
+        mistakes: list[Any] = [
+            (partial(self.keys.delete_all, prefix=cast(Any, None)),),
+            (self.keys.delete_many, "ab"),
+            (self.keys.compare_and_set, "k", 5, 6),
+            (self.client.transaction().set, self.ordinary, "k", 1),
+            (self.client.transaction().set, Circlet().atomic(self.name), "k", 1),
+            (self.client.transact, asyncio.sleep),
+            (self.client.request, "GET", "v1/usage"),
+            (ended.set, self.keys, "k", 1),
+        ]
+        with requests() as seen:
+            for call, *given in mistakes:
+                self.assertRaisesRegex(CircletError, "invalid_parameter", call, *given)
+        self.assertEqual(seen, [])
 
     def test_an_error_has_the_class_of_its_code_also_after_pickling(self) -> None:
         classes: dict[Any, CircletError] = {

@@ -7,6 +7,7 @@ import sys
 import unittest
 from pathlib import Path
 from tempfile import TemporaryDirectory
+from typing import Any
 from unittest.mock import patch
 
 from circlet import Circlet, UnavailableError
@@ -31,6 +32,12 @@ class Clusters(unittest.TestCase):
     def test_the_codecs_of_the_manual_are_those_that_mypy_checks(self) -> None:
         codecs = next(each for each in BLOCKS if "Codec(" in each)
         self.assertIn(codecs, Path(__file__).with_name("test_types.py").read_text())
+
+    def test_the_transactions_of_the_manual_rename_a_user(self) -> None:
+        with start_cluster() as cluster, Circlet(cluster.url) as client:
+            names: dict[str, Any] = {"circlet": client}
+            exec(next(each for each in BLOCKS if ".transact(" in each), names)
+        self.assertEqual((names["user"].value, names["old_login"]), ({"login": "countess"}, None))
 
     def test_replicas_stop_and_start_until_the_cluster_is_stopped(self) -> None:
         with start_cluster() as cluster, Circlet(cluster.url) as client:
