@@ -92,6 +92,24 @@ describe('the sweep of intents', () => {
     expectSettledAfter(tx, 6_000);
   });
 
+  it('intents move with their keys, and only the present owners count them', () => {
+    const tx = new TransactionStory();
+    const { world } = tx;
+    const sweep = abandon(tx, 'apply', { ...PAIR, c: put(3), d: put(4) });
+    world.addStorage('n4', 'n4');
+    for (const pod of ['p', 'n4']) world.start(pod);
+    world.run(3_000);
+    expect(world.operator.change('n1', { verb: 'join', names: ['n4'] })).toBeUndefined();
+    world.run(60_000);
+    const count = (node: string) => world.node(node).stats.intents?.keys ?? 0;
+    expect(count('n4')).toBeGreaterThan(0);
+    expect(count('n1') + count('n2') + count('n3') + count('n4')).toBe(12);
+    sweep.stop();
+    expectSettledAfter(tx, 6_000);
+    expect(count('n4')).toBe(0);
+    expect(tx.read('q', 'a', 'b', 'c', 'd')).toEqual([1, 2, 3, 4]);
+  });
+
   it('a replica that has missed the apply catches up without anti-entropy', () => {
     const tx = new TransactionStory({ repair: undefined });
     abandon(tx, 'apply', PAIR).stop();
