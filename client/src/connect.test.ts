@@ -14,7 +14,7 @@ afterEach(() => void vi.unstubAllEnvs());
 async function requestOf(options: Partial<ConnectOptions>, put?: RawPutOptions) {
   const send = vi
     .fn<Transport['send']>()
-    .mockResolvedValue({ status: 204, headers: {}, body: new Uint8Array(0) });
+    .mockResolvedValue({ status: 204, headers: { 'circlet-trace-id': 't' }, body: new Uint8Array(0) });
   await connect({ ...options, transport: { send } }).raw.put('b', 'k', '', put);
   return send.mock.lastCall?.[0];
 }
