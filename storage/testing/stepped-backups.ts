@@ -26,6 +26,7 @@ export class SteppedBackups implements Backups {
   hasEarlierData: boolean | undefined = false;
   readonly made: MadeBackup[] = [];
   slice: SliceSize = { rows: 256, bytes: 256 * 1024 };
+  lastPiece: Uint8Array | undefined;
   /** Copies the next piece of the running backup, if there is one. */
   step: () => void = () => undefined;
   private readonly store: Store;
@@ -45,6 +46,7 @@ export class SteppedBackups implements Backups {
     this.schedule = 'later';
     this.step = () => {
       const { value: piece } = reader.next();
+      this.lastPiece = piece?.encoded;
       if (piece !== undefined) {
         this.hold.onCopied(piece.scanning);
         pieces.push(piece.encoded);

@@ -1,5 +1,5 @@
 /**
- * The property that a run violated: `I1` to `I21` are the numbered invariants of docs/internals/protocol.md.
+ * The property that a run violated: `I1` to `I22` are the numbered invariants of docs/internals/protocol.md.
  */
 export type Invariant =
   | 'I1'
@@ -23,6 +23,7 @@ export type Invariant =
   | 'I19'
   | 'I20'
   | 'I21'
+  | 'I22'
   /** A guarantee of the bucket properties: `lww`, a TTL, or that a change takes effect in time. */
   | 'bucket'
   /** A node's counts of live keys differ from its rows. */

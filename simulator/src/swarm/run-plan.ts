@@ -31,6 +31,7 @@ import type { ClientsOptions, PlanKey } from './operation.ts';
 import type { Outcome } from './outcome.ts';
 import type { Plan } from './plan.ts';
 import { narrateCopies } from './narrate-copies.ts';
+import { ClusterBackups } from '../world/cluster-backups.ts';
 import { TransactionRun } from './transactions/run.ts';
 import { Watchers } from './watch/watchers.ts';
 
@@ -149,9 +150,11 @@ class Run {
       onDiskAbandoned: (pod) => this.faults?.onDiskAbandoned(pod),
     });
     const { shape } = plan;
+    const backups = new ClusterBackups();
     try {
       story = new Story({
         ...shape,
+        ...(shape.hasTransactions && { backups: backups.open }),
         seed: plan.seed,
         disks: (id) => {
           const disk = new SqliteDisk(id, { mergesNames: shape.mergesNames === true });
@@ -238,7 +241,7 @@ class Run {
     this.clients = new Clients(clientsOptions);
     this.atomicClients = new AtomicClients(clientsOptions, this.atomicKeys);
     if (shape.hasTransactions)
-      this.transactions = new TransactionRun(clientsOptions, this.atomicClients, ticks);
+      this.transactions = new TransactionRun(clientsOptions, this.atomicClients, ticks, backups);
     this.watchers = new Watchers(clientsOptions, this.atomicKeys);
     this.play(
       clientsOptions,

@@ -1,4 +1,7 @@
+import { equalBytes } from '@circlet/shared/codec/bytes.ts';
+import type { FullKey } from '@circlet/shared/ring/key.ts';
 import { isCut } from '@circlet/storage/core/backup/cut.ts';
+import { decodePiece } from '@circlet/storage/core/backup/pieces.ts';
 import type { Store } from '@circlet/storage/core/store/store.ts';
 import { type MadeBackup, SteppedBackups } from '@circlet/storage/testing/stepped-backups.ts';
 import type { World } from './world.ts';
@@ -35,6 +38,15 @@ export class ClusterBackups {
     backups.slice = { ...backups.slice, rows };
     if (!world.isFrozen(node) && !world.isSyncing(node)) backups.step();
     return true;
+  }
+
+  /** Copies row by row, and stops after one of these keys. */
+  copyThrough(world: World, node: string, keys: readonly FullKey[]): void {
+    while (!world.isFrozen(node) && !world.isSyncing(node) && this.step(world, node, 1)) {
+      const piece = this.current.get(node)?.lastPiece;
+      const entries = piece === undefined ? [] : decodePiece(piece).entries;
+      if (entries.some((entry) => keys.some((key) => equalBytes(key, entry.key)))) return;
+    }
   }
 
   get made(): readonly MadeClusterBackup[] {

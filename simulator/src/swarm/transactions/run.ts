@@ -5,9 +5,11 @@ import type { Ticks } from '../../checks/atomic/history.ts';
 import type { AtomicLedger } from '../../checks/atomic/ledger.ts';
 import { jointHistoryUntil, type TransactionAnswer } from '../../checks/transactions/history.ts';
 import { whyNotSerializable } from '../../checks/transactions/serializability.ts';
+import type { ClusterBackups } from '../../world/cluster-backups.ts';
 import type { AtomicClients } from '../atomic/clients.ts';
 import type { ClientsOptions } from '../operation.ts';
 import type { TransactionVerb } from '../plan.ts';
+import { checkBackups, scheduleBackups } from './backups.ts';
 import { TransactionClients } from './clients.ts';
 import { ACCOUNTS, LOCK, NAMES } from './keys.ts';
 
@@ -17,16 +19,24 @@ const TIMEOUT_MS = 4_000;
 /** Above the ids of the plan, and of `AtomicFinale`. */
 const FIRST_ID = 200_000;
 
-/** The transactions of one run, and their checks at its end (invariants 20 and 21). */
+/** The transactions of one run, and their checks at its end (invariants 20 to 22). */
 export class TransactionRun {
   readonly clients: TransactionClients;
   private readonly options: ClientsOptions;
   private readonly ledgers: readonly AtomicLedger[];
+  private readonly backups: ClusterBackups;
   private id = FIRST_ID;
 
-  constructor(options: ClientsOptions, { ledgers, calls }: AtomicClients, ticks: Ticks) {
+  constructor(
+    options: ClientsOptions,
+    { ledgers, calls }: AtomicClients,
+    ticks: Ticks,
+    backups: ClusterBackups,
+  ) {
     this.options = options;
     this.ledgers = ledgers;
+    this.backups = backups;
+    scheduleBackups(options, backups, ledgers);
     this.clients = new TransactionClients(options, ledgers, calls, ticks);
     // The get of a sweep expires a value as a client's does, but is not in the history.
     const where = (message: Message) => {
@@ -73,6 +83,7 @@ export class TransactionRun {
     const endTick = Math.min(...this.ledgers.flatMap(({ excused }) => excused?.tick ?? []));
     const why = whyNotSerializable(jointHistoryUntil(history, endTick));
     if (why !== undefined) this.options.blame('I20', why);
+    checkBackups(this.options, this.backups, this.ledgers);
   }
 
   private expect(verb: TransactionVerb, atomicKeys: readonly number[]): void {

@@ -5,14 +5,14 @@ import { DIGEST_KEY } from '../../../testing/one-key.ts';
 import { LOCAL, stateOfBytes } from '../../../testing/rows.ts';
 import { locate } from '../hints/hint-ledger.ts';
 import { MemoryStore } from '../store/memory-store.ts';
-import { decodeRow, encodeRow, type Row, stampOf, stateFields } from '../store/row.ts';
+import { decodeRow, encodeRow, stampOf, stateFields } from '../store/row.ts';
 import { decodePiece, piecesOf, startOf } from './pieces.ts';
 import { SAVED_BYTES_MAX, Snapshot } from './snapshot.ts';
 
 const range = (length: number) => Array.from({ length }, (_, i) => i);
 
 /** A store in which key i has the stamp i + 1, with a snapshot, and a copier that scans one row at each turn. */
-function copying(count: number, { bytes = 10, lastStamp = count, local = {} as Partial<Row> } = {}) {
+function copying(count: number, { bytes = 10, lastStamp = count, local = {} } = {}) {
   const store = new MemoryStore('0'.repeat(32));
   const row = { ...stateFields(DIGEST_KEY, stateOfBytes(bytes), new Set()), ...LOCAL, ...local };
   const at = (i: number) => locate(atomicKey(Buffer.from('b'), Buffer.from(`${i}`)));
