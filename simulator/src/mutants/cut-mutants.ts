@@ -76,7 +76,7 @@ export const CUT_MUTANTS: readonly Mutant[] = [
     breaks: 'rule 56: a lead replies to a step between the snapshots',
     file: 'storage/src/core/routes.ts',
     from: "message.kind === 'proposeStep' || ",
-    to: '',
+    to: "message.kind === 'vote' && ",
     killedBy: LATE_SNAPSHOT,
   },
   {
