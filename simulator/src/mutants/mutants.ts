@@ -9,6 +9,7 @@ import { REPLACE_MUTANTS } from './replace-mutants.ts';
 import { REMOVAL_MUTANTS } from './removal-mutants.ts';
 import { SILENCE_MUTANTS } from './silence-mutants.ts';
 import { SWEEP_MUTANTS } from './sweep-mutants.ts';
+import { TRANSACTION_MUTANTS } from './transaction-mutants.ts';
 import { ZONE_MUTANTS } from './zone-mutants.ts';
 import { LOCK_MUTANTS } from './lock-mutants.ts';
 import { REVISION_MUTANTS } from './revision-mutants.ts';
@@ -1834,6 +1835,7 @@ export const MUTANTS: readonly Mutant[] = [
   ...SILENCE_MUTANTS,
   ...SWEEP_MUTANTS,
   ...REMOVAL_MUTANTS,
+  ...TRANSACTION_MUTANTS,
   ...ZONE_MUTANTS,
   ...LOCK_MUTANTS,
   ...REVISION_MUTANTS,

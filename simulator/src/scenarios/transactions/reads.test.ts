@@ -1,5 +1,6 @@
 // Transactions through p run between the single reads of q. With N=1, each key has a node to itself, where its reads can be held.
 
+import { equalBytes } from '@circlet/shared/codec/bytes.ts';
 import { describe, expect, it } from 'vitest';
 import { put } from '../atomic/atomic-story.ts';
 import { outcomeOf, TransactionStory } from './transaction-story.ts';
@@ -82,18 +83,24 @@ describe('a read of several keys', () => {
 
   it('a read does not compare passes of different epochs, between which a key could have been reaped', () => {
     const cluster = new TransactionStory({ replicas: 1 });
-    const { call, get, finish } = slowRead(cluster);
+    const { get, finish } = slowRead(cluster);
     get('a', 'b', 'a');
-    expect(
-      cluster.world.operator.change('n1', { verb: 'weight', names: ['n1'], weight: 2 }),
-    ).toBeUndefined();
+    expect(cluster.world.operator.change('n1', { verb: 'weight', names: ['n1'], weight: 2 })).toBeUndefined();
     cluster.world.until(
       () => cluster.world.coordinator('q').ring?.topology.epoch === cluster.world.newest?.epoch,
       5_000,
     );
-    get('b');
-    expect(call.result).toBeUndefined();
+    const thirdPass = cluster.world.tap(
+      {
+        from: 'q',
+        where: (message) =>
+          (message.kind === 'read' || message.kind === 'propose') &&
+          equalBytes(message.key, cluster.key('a')),
+      },
+      'watch',
+    );
     expect(finish()).toEqual(['absent', 'absent']);
+    expect(thirdPass.seen).toBeGreaterThan(0);
   });
 
   it('a read of keys that change in every pass ends by holding them', () => {
