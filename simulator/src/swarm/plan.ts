@@ -242,6 +242,7 @@ export interface AtomicStep {
 
 // ---- transactions ----
 
+/** After a `release`, another client takes the lock, and the first then writes with its old token. */
 export type LockVerb = 'acquire' | 'renew' | 'release';
 
 export type TransactionVerb =
@@ -273,6 +274,8 @@ export interface TransactionStep
   readonly verb: TransactionVerb;
   /** Three keys, of which the verb takes the first ones. */
   readonly atomicKeys: readonly number[];
+  /** After a success, the client reads the last key through the next coordinator. */
+  readonly readsBack?: boolean;
 }
 
 // ---- watchers ----

@@ -59,7 +59,8 @@ export class TransactionClients {
       const write = (owner: Ownership) => this.perform(step, partsOf('fenced', step, []), done, owner);
       if (verb === 'acquire' || ownership === undefined) fence.acquire(via, id, write);
       else if (verb === 'fenced') write(ownership);
-      else fence[verb](via, ownership);
+      else if (verb === 'renew') fence.renew(via, ownership);
+      else fence.release(via, ownership, () => fence.acquire(via, id, () => write(ownership)));
     } else if (READING.has(verb)) {
       this.act({ ...step, verb: 'read', retries: 0 }, (read) =>
         read.kind === 'done' ? this.perform(step, partsOf(verb, step, read.answers), done) : done(read),
@@ -75,12 +76,23 @@ export class TransactionClients {
     const attempt = (count: number) =>
       this.send(call, count, (answer) => {
         const isDefinite = answer.kind === 'done' || answer.kind === 'refused';
+        if (answer.kind === 'done' && step.readsBack === true) this.readBack(step, parts);
         if (isDefinite || count >= step.retries) done(answer);
         else this.calls.later(RETRY_MS, () => attempt(count + 1));
       });
     attempt(0);
     if (step.retries > 0 && step.repeatMs !== undefined)
       this.calls.later(step.repeatMs, () => this.send(call, 1, () => undefined));
+  }
+
+  /** The read races the apply of its key. */
+  private readBack(step: TransactionStep, parts: readonly Part[]): void {
+    const last = parts.slice(-1).map(({ key }) => ({ key, command: undefined }));
+    this.perform(
+      { ...step, verb: 'read', via: step.via + 1, retries: 0, readsBack: false },
+      last,
+      () => undefined,
+    );
   }
 
   private send({ step, transaction, lock }: Call, count: number, done: Done): void {

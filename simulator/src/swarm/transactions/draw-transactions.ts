@@ -65,7 +65,7 @@ export function drawTransactions(
     }
     const others = keys.filter((key) => key !== atomicKey);
     const atomicKeys = [atomicKey, ...(draw.chance(0.5) ? others : others.toReversed())];
-    return { ...step, kind: 'transaction', verb: draw.pick(verbs), atomicKeys };
+    return { ...step, kind: 'transaction', verb: draw.pick(verbs), atomicKeys, readsBack: draw.chance(0.5) };
   };
   const steps = Array.from({ length: draw.between(10, 25) }, () =>
     drawRequest(draw.pick(MIXES), draw.share() * busyMs),
@@ -85,9 +85,23 @@ export function drawTransactions(
     steps.push(
       ...burst,
       ...burst.flatMap((step) =>
-        step.kind === 'transaction' && draw.chance(0.1) ? drawInterruption(draw, step) : [],
+        step.kind === 'transaction' && draw.chance(0.03 * shape.coordinators)
+          ? drawInterruption(draw, step)
+          : [],
       ),
     );
+    for (const step of burst) {
+      if (step.kind !== 'transaction' || step.verb === 'read') continue;
+      // These arrive while the transaction has its intents.
+      const rival = { ...step, via: step.via + 1, retries: 0, readsBack: false };
+      const during = () => step.atMs + draw.scale(1, 30);
+      steps.push({ ...rival, verb: 'read', atMs: during() });
+      if (draw.chance(0.5))
+        steps.push({
+          ...drawStep(draw, { ...workload, keyed: 0, ttls: 0 }, draw.pick(mix.keys), during()),
+          verb: draw.pick(mix.alone),
+        });
+    }
     if (draw.chance(0.6)) steps.push(drawScramble(draw, atMs, forMs));
     if (!draw.chance(0.1)) continue;
     const pod = `n${draw.between(1, shape.storage)}`;

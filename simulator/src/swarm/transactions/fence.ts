@@ -53,9 +53,10 @@ export class Fence {
     });
   }
 
-  release(via: string, ownership: Ownership): void {
+  release(via: string, ownership: Ownership, done: () => void): void {
     this.send(via, { kind: 'release', holder: ownership.holder }, ({ kind }) => {
       ownership.isReleased ||= kind === 'ended';
+      this.options.story.world.time.after(0, done);
     });
   }
 
