@@ -9,6 +9,7 @@ import type { LogEvent } from '@circlet/shared/host/machine.ts';
 import { beforeEach, expect, it, onTestFinished, vi } from 'vitest';
 import { all } from '../../client/testing/helpers.ts';
 import { Authenticator } from '../../coordinator/src/auth/authenticator.ts';
+import { contended } from '../../coordinator/src/core/client.ts';
 import { embeddedClusterForFile } from '../testing/fixtures.ts';
 import { secretsIn } from './embedded.ts';
 
@@ -75,6 +76,39 @@ it.each<[string, object]>([
     outcome: 'none',
   });
   expect(await stored()).toEqual({});
+});
+
+it.each([
+  [0, 'at least one key'],
+  [65, 'at most 64 keys'],
+  [1_000, 'at most 64 keys'],
+])('a snapshot of %i keys is refused, because it takes %s', async (length, limit) => {
+  const keys = Array.from({ length }, (_, i) => ({ bucket, key: `${i}` }));
+  expect(await post(`${cluster.url}/v1/snapshot`, { keys })).toMatchObject({
+    reason: 'keys',
+    detail: expect.stringContaining(limit),
+  });
+});
+
+it('a failed snapshot names its key by the position in the request, which may repeat keys', async () => {
+  using snapshot = vi.spyOn(pod, 'snapshot');
+  const result = { kind: 'failed', failure: contended(undefined), operation: 1 } as const;
+  snapshot.mockResolvedValue({ kind: 'snapshot', result, attempts: [] });
+  const keys = ['a', 'a', 'b'].map((key) => ({ bucket, key }));
+  expect(await post(`${cluster.url}/v1/snapshot`, { keys })).toMatchObject({ status: 429, operation: 2 });
+});
+
+it.each([
+  ['already has a value', put('a', { ifNoneMatch: '*' })],
+  ['has no value', put('b', { ifMatch: '*' })],
+  ['has another ETag', put('a', { ifMatch: '"0123456789abcdef"' })],
+  ['has another revision', put('a', { ifRevision: '1' })],
+])('a failed condition says that the key %s', async (why, operation) => {
+  await commit([put('a')]);
+  expect(await commit([put('c'), operation])).toMatchObject({
+    status: 412,
+    detail: expect.stringContaining(`Operation 1: The atomic key ${why}`),
+  });
 });
 
 it('a condition in a header is refused, not ignored', async () => {

@@ -76,11 +76,16 @@ export async function operationsOf(request: HttpRequest): Promise<readonly Parse
 
 /** Reads and validates the body of a snapshot. Throws Refused. */
 export async function keysOf(request: HttpRequest): Promise<readonly Named[]> {
-  const detail = `The body must be {"keys": [{"bucket", "key"}, ...]}, with 1 to ${TRANSACTION_KEYS_MAX} keys and no other field.`;
+  const detail = `A snapshot or a transaction can read at most ${TRANSACTION_KEYS_MAX} keys.`;
   const items = { count: 4 * TRANSACTION_KEYS_MAX, reason: 'keys', detail };
   const parsed = snapshotSchema.safeParse(await jsonBody(request, BODY_BYTES_MAX, items));
-  if (!parsed.success) throw invalidParameter('keys', detail);
-  return eachOperation(parsed.data.keys, namedBy);
+  if (parsed.success) return eachOperation(parsed.data.keys, namedBy);
+  if (parsed.error.issues.some(({ code, path }) => code === 'too_big' && path.length === 1))
+    throw invalidParameter('keys', detail);
+  throw invalidParameter(
+    'keys',
+    'The body must be {"keys": [{"bucket", "key"}, ...]}, with at least one key and no other field.',
+  );
 }
 
 /** Like `map`, and a refusal names the operation. */

@@ -99,8 +99,14 @@ export class TransactionService {
     const atMs = this.nowMs('get');
     const response = await port.snapshot({ keys, atMs, timeoutMs, isExplained });
     const { result } = response;
-    if (result.kind === 'failed')
-      return { ...response, result: { kind: 'failed', problem: snapshotProblemOf(result.failure) } };
+    if (result.kind === 'failed') {
+      const blamed = distinct[result.operation ?? -1];
+      const position = blamed === undefined ? undefined : ids.indexOf(blamed);
+      return {
+        ...response,
+        result: { kind: 'failed', problem: snapshotProblemOf(result.failure, position) },
+      };
+    }
     const parts = ids.map((id) => {
       const value = result.values[distinct.indexOf(id)];
       const found = value && atomic.resultOfValue(value, atMs);
