@@ -99,6 +99,11 @@ test.each([
   [['gte', 'b', 'k'], "unknown command 'gte' (Did you mean get?) (see --help)"],
   [['set', 'b', 'k', 'v'], "unknown command 'set' (Did you mean put?) (see --help)"],
   [['del', 'b', 'k', '--atomic'], "unknown command 'del' (Did you mean delete?) (see --help)"],
+  [['txn'], "unknown command 'txn' (Did you mean transaction?) (see --help)"],
+  [
+    ['explain', 'transaction'],
+    'to explain a transaction, run "circlet transaction --explain", which also applies it.',
+  ],
   [['get', 'b'], "missing required argument 'key' (see --help)"],
   [['get', 'b', 'k', '--outptu', 'x'], "unknown option '--outptu' (Did you mean --output?) (see --help)"],
   [

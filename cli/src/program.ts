@@ -60,6 +60,7 @@ const SYNONYMS: Readonly<Record<string, readonly string[]>> = {
   ls: ['list', 'keys', 'scan'],
   increment: ['incr', 'decr', 'decrement'],
   touch: ['expire'],
+  transaction: ['txn', 'tx', 'multi'],
   dev: ['start', 'serve'],
 };
 
@@ -69,6 +70,8 @@ function usageError(text: string, typed = ''): string {
     .replace(/^error: /, '')
     .trim()
     .replaceAll('\n', ' ');
+  if (typed === 'explain' && line.startsWith("unknown command 'transaction'"))
+    return 'to explain a transaction, run "circlet transaction --explain", which also applies it.';
   const unknown = `unknown command '${typed}'`;
   const meant = Object.keys(SYNONYMS).find((name) => SYNONYMS[name]?.includes(typed.toLowerCase()));
   const reason =
