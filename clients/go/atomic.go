@@ -21,6 +21,7 @@ func (a *Atomic[T]) Put(ctx context.Context, key string, value T, options ...Opt
 }
 
 // CompareAndSet writes only if the key is as GetEntry returned it. The zero Entry expects a key without a value.
+// An Entry with only an ETag or a Revision expects that version.
 func (a *Atomic[T]) CompareAndSet(ctx context.Context, key string, expected Entry[T], value T, options ...Option) (bool, error) {
 	_, ok, err := a.PutIf(ctx, key, expected, value, options...)
 	return ok, err

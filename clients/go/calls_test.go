@@ -122,6 +122,26 @@ func TestARepeatedSetOfAnOrdinaryKeySparesALaterValue(t *testing.T) {
 	expect(t, must(keys.Get(ctx, "k")), "later")
 }
 
+func TestAnEntryWithOnlyARevisionExpectsThatRevision(t *testing.T) {
+	keys := circlet.NewAtomic[int](direct, t.Name())
+	at := circlet.Entry[int]{Revision: must(keys.Put(ctx, "k", 1)).Revision}
+	check := func(key string) error {
+		tx := direct.Transaction()
+		keys.In(tx).Check(key, at)
+		_, err := tx.Commit(ctx)
+		return err
+	}
+	expect(t, must(keys.CompareAndSet(ctx, "missing", at, 2)), false)
+	expect(t, codeOf(check("missing")), "precondition_failed")
+	expect(t, check("k"), nil)
+	expect(t, must(keys.CompareAndSet(ctx, "k", at, 2)), true)
+	expect(t, must(keys.CompareAndDelete(ctx, "k", at)), false)
+
+	cleared := must(keys.GetEntry(ctx, "k"))
+	cleared.ETag = ""
+	expect(t, must(keys.CompareAndSet(ctx, "copy", cleared, 2)), true)
+}
+
 func TestBadOptionsAreRefusedBeforeAnyRequest(t *testing.T) {
 	client := through(func(*http.Request) (*http.Response, error) { panic("a request was sent") })
 	keys, once := circlet.NewAtomic[int](client, "b"), circlet.WithIdempotencyKey("once")

@@ -108,7 +108,7 @@ func (s Steps[T]) step(errs ...error) Steps[T] {
 }
 
 func checkOf[T any](e Entry[T]) check {
-	c := check{exists: e.ETag != "", etag: e.ETag, labels: e.headers}
+	c := check{exists: e.ETag != "" || e.isBareRevision(), etag: e.ETag, labels: e.headers}
 	if c.exists && e.Revision != 0 {
 		c.revision = fmt.Sprint(e.Revision)
 	}

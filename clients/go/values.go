@@ -34,11 +34,18 @@ func (e Entry[T]) Meta() map[string]string { return metaOf(e.headers) }
 
 // unchanged returns the condition that the key is still as in this entry.
 func (e Entry[T]) unchanged() Option {
-	if e.ETag == "" {
-		return IfAbsent()
+	switch {
+	case e.ETag != "":
+		return IfMatch(e.ETag)
+	case e.isBareRevision():
+		return IfRevision(e.Revision)
 	}
-	return IfMatch(e.ETag)
+	return IfAbsent()
 }
+
+// isBareRevision reports whether the caller has built the entry from a revision.
+// An entry that was read, and whose ETag the caller has cleared, expects a key without a value.
+func (e Entry[T]) isBareRevision() bool { return e.ETag == "" && e.Revision != 0 && e.headers == nil }
 
 func metaOf(headers fields) fields {
 	meta := fields{}
