@@ -130,6 +130,13 @@ test('lock says who is in the way, without the control characters of its value',
   await expect.poll(() => said).toContain('It is held by "ada');
 });
 
+test('a --value of too many bytes is a usage error', async () => {
+  expect(await lock(['--value', 'é'.repeat(1_501)], ['true']).done).toMatchObject({
+    code: 2,
+    stderr: expect.stringContaining('--value may have at most 3000 bytes'),
+  });
+});
+
 test('holder --watch prints a line for each holder', async () => {
   const { child } = startCli(['holder', bucket, 'k', '--watch'], { env: { CIRCLET_URL: cluster.url } });
   onTestFinished(() => void child.kill('SIGKILL'));

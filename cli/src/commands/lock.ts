@@ -1,3 +1,4 @@
+import { VALUE_BYTES_MAX } from '@circlet/client/atomic/lock-requests.ts';
 import { type Command, InvalidArgumentError, Option } from 'commander';
 import { runInForeground } from '../lock/foreground.ts';
 import { defaultValue } from '../lock/holder-text.ts';
@@ -36,6 +37,8 @@ export function addLock(program: Command): void {
     checkSeparator(program, words);
     const name = checkedName(bucket, key);
     if (words[0] === '') throw usageFailure('the command is empty. Give a program after --.');
+    if (Buffer.byteLength(command.opts<Options>().value ?? '') > VALUE_BYTES_MAX)
+      throw usageFailure(`--value may have at most ${VALUE_BYTES_MAX} bytes.`);
     const mark = process.env[KEEPER];
     if (mark === undefined) process.exitCode = await runInForeground(name, words);
     else

@@ -20,7 +20,7 @@ export interface Grant {
   readonly hasValue: boolean;
 }
 
-const VALUE_BYTES_MAX = 3_000;
+export const VALUE_BYTES_MAX = 3_000;
 
 const GRANT: Shape = { lease: 'string', token: 'string', waitedMs: 'number' };
 
