@@ -44,6 +44,17 @@ describe('commands with --atomic', () => {
     expect((await atomic('put', 'k', '5', '--if-match', '*')).code).toBe(0);
   });
 
+  test('--if-match says how to write a revision if it gets a bare one', async () => {
+    const { revision } = jsonOf(await atomic('put', 'k', '1', '-o', 'json')) as { revision: string };
+    const putIf = (condition: string) => atomic('put', 'k', '2', '--if-match', condition);
+    expect(await putIf(revision)).toMatchObject({
+      code: 7,
+      stderr: expect.stringContaining(`--if-match revision=${revision}`),
+    });
+    expect((await putIf('1234567890123456')).stderr).not.toContain('revision=');
+    expect((await putIf(`revision=${revision}`)).code).toBe(0);
+  });
+
   test('explain and locate with --atomic name the same vnode', async () => {
     const { vnode } = jsonOf(await atomic('locate', 'k', '-o', 'json')) as { vnode: number };
     expect(await outputOf(atomic('explain put', 'k', 'v'))).toMatch(

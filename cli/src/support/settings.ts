@@ -4,6 +4,7 @@ import { TIMEOUT_MS_MAX, TIMEOUT_MS_MIN } from '@circlet/client/limits.ts';
 import { type Command, InvalidArgumentError, Option } from 'commander';
 import { parseDuration } from '../output/duration.ts';
 import { fileFailure, usageFailure } from '../output/failure.ts';
+import { sayWarning } from '../output/terminal.ts';
 
 /** Declares, parses and validates the options that commands share. */
 export type Format = 'table' | 'json';
@@ -254,6 +255,9 @@ export function parseHeaderText(text: string): string {
 
 /** Restores the quotes that a shell removes from an ETag pasted from `get`. */
 export function parseEtag(text: string): string {
+  // An ETag has 16 or more hex digits, which can all be decimal.
+  if (/^\d{1,15}$/.test(text))
+    sayWarning(`${text} is taken as an ETag. For a revision, give --if-match revision=${text}.`);
   return /^[\w-]+$/.test(text) ? `"${text}"` : parseHeaderText(text);
 }
 

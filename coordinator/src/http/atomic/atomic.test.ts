@@ -632,6 +632,14 @@ describe('a revision in If-Match', () => {
     expect(await statusOf(test, method, at(FIRST_REVISION))).toBe(status);
   });
 
+  it('is explained to a writer that sends a bare number', async () => {
+    const response = send(testApp(), 'PUT', { path: KEY, headers: { 'if-match': '12' } });
+    expect(await problemOf(response)).toMatchObject({
+      status: 400,
+      detail: expect.stringContaining('revision=N'),
+    });
+  });
+
   it.each([
     ...['', '0', '-1', '1.5', '1, "a"', `${2n ** 64n}`].map((text) => ['PUT', KEY, text]),
     ['GET', KEY, '1'],

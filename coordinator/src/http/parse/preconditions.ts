@@ -122,7 +122,7 @@ function entityTags(text: string, name: 'if_match' | 'if_none_match'): readonly 
     name,
     text.startsWith(REVISION)
       ? 'A revision can be a condition only in the If-Match of a write to an atomic key.'
-      : 'If-Match and If-None-Match take entity tags in double quotes, separated by commas, or "*".',
+      : 'If-Match and If-None-Match take entity tags in double quotes, separated by commas, or "*". A write to an atomic key also takes If-Match: revision=N.',
   );
 }
 
