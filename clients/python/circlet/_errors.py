@@ -123,6 +123,8 @@ def problem_error(problem: dict[str, Any]) -> CircletError:
         if code == "lock_held"
         else problem["detail"]
     )
+    if code == "lock_held" and (holder := problem.get("holder")):
+        detail = f"The lock has another owner, with the fencing token {holder['token']}."
     if code == "no_route":
         detail = "The server has no such route. Give the URL without /v1, and check the release."
     error = CircletError(code, detail, transient=transient, unknown=unknown)

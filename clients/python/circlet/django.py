@@ -77,6 +77,9 @@ class CircletCache(BaseCache):
             raise ImproperlyConfigured(
                 f"CircletCache takes the OPTIONS {sorted(known)}, not {sorted(options.keys() - known)}."
             )
+        deadline = options.get("deadline")
+        if "deadline" in options and not (isinstance(deadline, int | float) and deadline > 0):
+            raise ImproperlyConfigured(f"CircletCache needs a deadline in seconds above 0, not {deadline!r}.")
         bucket = options.pop("bucket", "django")
         urls = location.replace(";", ",") if isinstance(location, str) else ",".join(location or [])
         self._keys: Atomic[bytes] = _client(urls, options).atomic(bucket, format="bytes")

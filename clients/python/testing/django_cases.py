@@ -211,3 +211,9 @@ def test_requests_under_asgi_share_a_connection(bucket: str) -> None:
 def test_an_option_of_another_backend_is_refused_by_name() -> None:
     with using(OPTIONS={"MAX_ENTRIES": 5}), pytest.raises(ImproperlyConfigured, match="MAX_ENTRIES"):
         cache.get("k")
+
+
+@pytest.mark.parametrize("deadline", ["3", None, 0])
+def test_a_bad_deadline_names_its_setting(deadline: object) -> None:
+    with using(OPTIONS={"deadline": deadline}), pytest.raises(ImproperlyConfigured, match="deadline"):
+        cache.get("k")

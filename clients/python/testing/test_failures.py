@@ -146,6 +146,12 @@ class Failures(WithBucket):
         with failing(10**9, refuse):
             self.assertRaisesRegex(UnavailableError, "unreachable", keys.get, "k", deadline=0.2)
 
+    def test_a_refusal_names_the_holder_but_keeps_its_value_out_of_logs(self) -> None:
+        with self.keys.lock("k", value="secret") as lock, self.assertRaises(LockHeldError) as refusal:
+            self.keys.lock("k", wait=0).__enter__()
+        self.assertIn(f"fencing token {lock.token}.", str(refusal.exception))
+        self.assertNotIn("secret", str(refusal.exception))
+
     def test_a_subclass_of_the_error_takes_arguments_of_its_own(self) -> None:
         class BadOrder(CircletError):
             def __init__(self, order: dict[str, int], code: str = "bad_order") -> None:
