@@ -37,6 +37,8 @@ const otherCoordinator = (
       list: async (request) => await port.list(request),
       usage: async (request) => await port.usage(request),
       lock: () => port.lock(),
+      transaction: () => port.transaction(),
+      snapshot: () => port.snapshot(),
       watch: (request) => port.watch(request),
     },
     wallClockMs: () => clock.ms,
