@@ -3,7 +3,7 @@
 from collections.abc import AsyncGenerator, Awaitable, Callable, Generator, Sequence
 from contextlib import AbstractAsyncContextManager, AbstractContextManager, ContextDecorator
 from functools import update_wrapper
-from inspect import iscoroutine, signature
+from inspect import iscoroutine, isgenerator, signature
 from typing import Any, Concatenate, Generic, ParamSpec, Protocol, Self, TypeVar, Unpack, overload
 
 from ._atomic import AsyncAtomic
@@ -202,6 +202,8 @@ class Circlet:
             if iscoroutine(result):
                 result.close()
                 raise CircletError("invalid_parameter", "An async function needs AsyncCirclet.")
+            if isgenerator(result):
+                raise CircletError("invalid_parameter", "A generator would run only after the transaction.")
             return result
 
         return run(self._inner.transact(attempt, deadline=deadline))

@@ -156,6 +156,7 @@ class Calls(WithBucket):
             (self.client.transaction().set, self.ordinary, "k", 1),
             (self.client.transaction().set, Circlet().atomic(self.name), "k", 1),
             (self.client.transact, asyncio.sleep),
+            (self.client.transact, lambda tx: (tx.delete(self.keys, key) for key in "ab")),
             (self.client.request, "GET", "v1/usage"),
             (ended.set, self.keys, "k", 1),
         ]
