@@ -32,6 +32,7 @@ import type { Outcome } from './outcome.ts';
 import type { Plan } from './plan.ts';
 import { narrateCopies } from './narrate-copies.ts';
 import { ClusterBackups } from '../world/cluster-backups.ts';
+import { LOCK_QUEUE } from './transactions/keys.ts';
 import { TransactionRun } from './transactions/run.ts';
 import { Watchers } from './watch/watchers.ts';
 
@@ -124,8 +125,9 @@ class Run {
     const bus = new BusWatch((invariant, what) => this.blame(invariant, what));
     const transfers = new StateTransfers(keyAt);
     const ticks = new Ticks();
-    this.atomicKeys = Array.from({ length: plan.shape.atomicKeys ?? 0 }, (_, i) => {
-      const name = `atomic-${i}`;
+    const atomicNames = Array.from({ length: plan.shape.atomicKeys ?? 0 }, (_, i) => `atomic-${i}`);
+    if (plan.shape.hasTransactions) atomicNames.push(LOCK_QUEUE);
+    this.atomicKeys = atomicNames.map((name) => {
       return new AtomicLedger(
         name,
         atomicKeyNamed(name),
