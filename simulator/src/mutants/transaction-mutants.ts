@@ -146,6 +146,10 @@ export const TRANSACTION_MUTANTS: readonly Mutant[] = [
     file: 'coordinator/src/core/transactions/results.ts',
     from: 'lock.token === `${action.lockToken}`',
     to: 'true',
+    killedBy: scenario(
+      'contention.integration',
+      'is renewed without failing a check, and is handed over, after which the old token is refused',
+    ),
   },
   {
     name: 'get-ignores-intent',
