@@ -181,7 +181,7 @@ export class BackupBarrier {
   onTransactionStep(step: Step, first: number): void {
     this.node.replicas.mutations++;
     this.hasRecordedTransactions ||= recordTransactions(this.node.options.store);
-    if (this.attempt?.cut?.isOpen === true) this.attempt.cut.delay(step, first);
+    if (this.attempt?.cut?.isOpen === true) this.attempt.cut.delay(step, first, this.epoch);
   }
 
   onRowChanged(at: Locator, before: StoredRow): void {
@@ -215,8 +215,12 @@ export class BackupBarrier {
     const { hold } = this.backups;
     if (!cut.haveAllTaken || !this.seesEveryVote(attempt, cut)) hold.snapshot = undefined;
     if (this.node.replicas.mayHaveLostCommits) hold.snapshot?.noteGap();
-    cut.close(step);
+    cut.close(step, this.epoch);
     this.copy(attempt, cut.group);
+  }
+
+  private get epoch(): number {
+    return must(this.node.ring, 'a node that holds has a ring').topology.epoch;
   }
 
   /** Whether every majority since the hold began has included a participant. */

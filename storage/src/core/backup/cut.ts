@@ -22,7 +22,7 @@ export class CutRound {
   private readonly participants: readonly string[];
   /** Whether each participant is known to have its snapshot. */
   private taken: readonly boolean[];
-  private readonly delayed: StorageEffect[] = [];
+  private readonly delayed: { readonly effect: StorageEffect; readonly epoch: number }[] = [];
   private delayedBytes = 0;
 
   constructor(self: string, group: BackupGroup, begunMs: number) {
@@ -49,7 +49,7 @@ export class CutRound {
   }
 
   /** Takes back the messages among the step's effects from index `first` on. */
-  delay(step: Step, first: number): void {
+  delay(step: Pick<Step, 'effects'>, first: number, epoch: number): void {
     for (const effect of step.effects.splice(first)) {
       if (effect.kind !== 'send') {
         step.effects.push(effect);
@@ -57,13 +57,14 @@ export class CutRound {
       }
       this.delayedBytes +=
         REPLY_OVERHEAD_BYTES + ('state' in effect.message ? effect.message.state.length : 0);
-      if (this.delayedBytes <= DELAYED_BYTES_MAX) this.delayed.push(effect);
+      if (this.delayedBytes <= DELAYED_BYTES_MAX) this.delayed.push({ effect, epoch });
     }
   }
 
-  close(step: Step): void {
+  /** Drops the replies of earlier epochs, which would leave under this one's header. Their coordinators start over in it. */
+  close(step: Pick<Step, 'effects'>, epoch: number): void {
     this.isOpen = false;
-    for (const effect of this.delayed.splice(0)) step.effects.push(effect);
+    for (const reply of this.delayed.splice(0)) if (reply.epoch === epoch) step.effects.push(reply.effect);
   }
 
   /** Whether no vnode has a majority of owners that could vote without any participant. */
