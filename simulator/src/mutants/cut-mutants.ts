@@ -111,7 +111,7 @@ export const CUT_MUTANTS: readonly Mutant[] = [
     breaks: 'rule 56: transactions wait until each node has given up on a dead member by itself',
     file: 'storage/src/core/backup/backup-barrier.ts',
     from: 'this.groupOf(attempt).id === message.group',
-    to: 'false',
+    to: 'Boolean(0)',
     killedBy: {
       file: SCENARIOS,
       title: 'a backup without a dead member is a cut, and transfers do not wait for that member',

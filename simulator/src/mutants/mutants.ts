@@ -1607,7 +1607,7 @@ export const MUTANTS: readonly Mutant[] = [
     breaks: 'rule 30: a read reports an expired value as absent without deleting it',
     file: ATOMIC_EXECUTOR,
     from: 'request.atMs)) ? undefined :',
-    to: "request.atMs)) ? { kind: 'absent' } :",
+    to: 'request.atMs)) ? { ...read, value: { ...value, content: undefined } } :',
   },
   {
     name: 'atomic-touch-revives',
@@ -1620,8 +1620,8 @@ export const MUTANTS: readonly Mutant[] = [
     name: 'atomic-touch-repeats',
     breaks: 'rule 29: a delayed attempt at a touch is applied again',
     file: OPERATION,
-    from: 'if (last !== undefined && last.sequence >= sequence) {',
-    to: "if (last !== undefined && last.sequence >= sequence && request.action !== 'touch') {",
+    from: 'repeatOf(value, request, last);',
+    to: "request.action === 'touch' ? undefined : repeatOf(value, request, last);",
     killedBy: {
       file: 'simulator/src/scenarios/atomic/expiry.test.ts',
       title: 'a delayed attempt at a touch does not undo a later touch',
