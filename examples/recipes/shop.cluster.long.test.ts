@@ -78,7 +78,9 @@ function startCustomers(url: readonly string[]) {
 async function audit(circlet: Circlet) {
   const all = async <T>(name: string): Promise<Record<string, T>> => {
     const bucket = circlet.atomic<T>(name);
-    return Object.fromEntries(await bucket.getMany(await Array.fromAsync(bucket.keys())));
+    const keys: string[] = [];
+    for await (const key of bucket.keys()) keys.push(key);
+    return Object.fromEntries(await bucket.getMany(keys));
   };
   const [orders, users] = [await all<Items>('orders'), await all<{ login: string }>('users')];
   const left = { ...STOCK };
