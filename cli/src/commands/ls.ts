@@ -6,7 +6,7 @@ import { plural, printable } from '../output/human.ts';
 import { mentionOtherKeys } from '../support/other-kind.ts';
 import { addAtomicOption } from '../support/atomic-option.ts';
 import { clientFrom, wholeNumber } from '../support/settings.ts';
-import { sayError, stdoutIsTerminal, writeData, writeJson } from '../output/terminal.ts';
+import { sayError, stdoutIsClosed, stdoutIsTerminal, writeData, writeJson } from '../output/terminal.ts';
 import { checkedBucket } from '../support/name-checks.ts';
 import {
   addPagesOptions,
@@ -43,7 +43,8 @@ export function addLs(program: Command): void {
     const client = clientFrom(options);
     const code = await (options.o === 'json' ? listAsJson : list)(client, bucket, options);
     process.exitCode = code;
-    if (code !== EXIT.unavailable) await mentionOtherKeys(client, bucket, options, 'list');
+    if (code !== EXIT.unavailable && !stdoutIsClosed())
+      await mentionOtherKeys(client, bucket, options, 'list');
   });
 }
 
