@@ -15,5 +15,5 @@ def place_order(circlet: Circlet, id: str, items: dict[str, int]) -> bool:
         if error.outcome_unknown:
             raise
         # Either an item is sold out, or an earlier call has placed an order with this id.
-        return orders.get(id) == items
+        return bool(orders.get(id) == items)
     return True

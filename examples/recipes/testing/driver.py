@@ -22,7 +22,7 @@ def client(url: str) -> Circlet:
 def perform(id: int, url: str, method: str, args: list[Any]) -> None:
     recipe = assign_login if method == "assign" else place_order
     try:
-        reply = {"id": id, "result": recipe(client(url), *args)}
+        reply: dict[str, object] = {"id": id, "result": recipe(client(url), *args)}
     except Exception as error:
         reply = {"id": id, "error": {"message": str(error)}}
     with printing:
