@@ -26,6 +26,8 @@ export class AtomicLedger {
   private readonly versions = new Map<string, Version>();
   private readonly rounds: Moment[] = [];
   private readonly ticks: Ticks;
+  /** This key, and those to which a chain of transactions ties it. */
+  private tied: ReadonlySet<AtomicLedger> = new Set([this]);
 
   constructor(name: string, key: FullKey, blame: Blame, ticks: Ticks) {
     this.name = name;
@@ -61,15 +63,27 @@ export class AtomicLedger {
     this.excused ??= { why, tick: this.ticks.next() };
   }
 
+  /** Records that one transaction writes or checks these keys, so that a loss on one can take the others back. */
+  static tie(ledgers: readonly AtomicLedger[]): void {
+    const tied = new Set(ledgers.flatMap((ledger) => [...ledger.tied]));
+    for (const ledger of tied) ledger.tied = tied;
+  }
+
+  /** The tick of the first excused loss of this key, or of one that is tied to it. Infinite without a loss. */
+  get checkedUntil(): number {
+    return Math.min(...[...this.tied].flatMap(({ excused }) => excused?.tick ?? []));
+  }
+
+  get isIntact(): boolean {
+    return !Number.isFinite(this.checkedUntil);
+  }
+
   get history(): History {
     return { operations: this.operations, versions: [...this.versions.values()], rounds: this.rounds };
   }
 
   check(): void {
-    const { history } = this;
-    const why = whyNotLinearizable(
-      this.excused === undefined ? history : historyUntil(history, this.excused.tick),
-    );
+    const why = whyNotLinearizable(historyUntil(this.history, this.checkedUntil));
     if (why !== undefined) this.blame('I15', `${this.name}: ${why}`);
   }
 }

@@ -45,11 +45,17 @@ export function isWrite(command: Part['command']): command is Command {
   return command !== undefined && command.kind !== 'check';
 }
 
-/** Returns the history as the clients knew it at `tick`. */
-export function jointHistoryUntil({ keys, transactions }: JointHistory, tick: number): JointHistory {
+/** Returns the history of each key as the clients knew it at that key's tick. A request ends with the first of its keys. */
+export function jointHistoryUntil(
+  { keys, transactions }: JointHistory,
+  tickOf: (key: number) => number,
+): JointHistory {
   return {
-    keys: keys.map((history) => historyUntil(history, tick)),
-    transactions: transactions.map((each) => ({ ...each, attempts: attemptsUntil(each.attempts, tick) })),
+    keys: keys.map((history, key) => historyUntil(history, tickOf(key))),
+    transactions: transactions.map((each) => ({
+      ...each,
+      attempts: attemptsUntil(each.attempts, Math.min(...each.parts.map(({ key }) => tickOf(key)))),
+    })),
   };
 }
 

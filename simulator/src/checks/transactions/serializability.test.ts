@@ -2,7 +2,7 @@ import { must } from '@circlet/shared/assert.ts';
 import { describe, expect, it } from 'vitest';
 import type { Answer, Attempt, Operation, Version } from '../atomic/history.ts';
 import type { Command } from '../atomic/model.ts';
-import type { Part, Transaction, TransactionAnswer } from './history.ts';
+import { jointHistoryUntil, type Part, type Transaction, type TransactionAnswer } from './history.ts';
 import { whyNotSerializable } from './serializability.ts';
 
 const GET = undefined;
@@ -45,17 +45,18 @@ function one(key: number, command: Command | undefined, call: Call<Answer>): Req
   return { name: 'S', key, command, attempts: [attemptOf(call)] };
 }
 
-function verdictOn(requests: readonly Request[]): string | undefined {
+function verdictOn(requests: readonly Request[], tickOf = (_key: number) => Infinity): string | undefined {
   const versions: Version[] = [1, 2, 3].map(version);
   const singles = requests.filter((each) => 'key' in each);
-  return whyNotSerializable({
+  const history = {
     keys: [0, 1].map((key) => ({
       operations: singles.filter((each) => each.key === key),
       versions,
       rounds: [],
     })),
     transactions: requests.filter((each) => 'parts' in each),
-  });
+  };
+  return whyNotSerializable(jointHistoryUntil(history, tickOf));
 }
 
 const read = (sent: number, ...answers: Answer[]) => both([GET, GET], [sent, sent + 1, done(...answers)]);
@@ -148,5 +149,13 @@ describe('the checker of strict serializability', () => {
     const [shared, good, bad] = must(CASES[name], 'a case');
     expect(verdictOn([...shared, good])).toBeUndefined();
     expect(verdictOn([...shared, bad])).toMatch(/no order explains|and its retry/);
+  });
+});
+
+describe('an excused loss', () => {
+  it('ends the history of its own key only', () => {
+    const lostWrite = [one(1, put(1), [1, 2, written(1)]), one(1, GET, [4, 5, ABSENT])];
+    expect(verdictOn(lostWrite, (key) => (key === 1 ? 3 : Infinity))).toBeUndefined();
+    expect(verdictOn(lostWrite, (key) => (key === 0 ? 3 : Infinity))).toContain('no order explains');
   });
 });

@@ -1,8 +1,9 @@
 import { must } from '@circlet/shared/assert.ts';
 import type { Answer, Ticks } from '../../checks/atomic/history.ts';
-import type { AtomicLedger } from '../../checks/atomic/ledger.ts';
+import { AtomicLedger } from '../../checks/atomic/ledger.ts';
 import {
   describeTransactionAnswer,
+  isWrite,
   type Part,
   type Transaction,
   type TransactionAnswer,
@@ -37,16 +38,11 @@ export class TransactionClients {
   private readonly fence: Fence;
 
   constructor(options: ClientsOptions, ledgers: readonly AtomicLedger[], calls: AtomicCalls, ticks: Ticks) {
-    this.options = {
-      ...options,
-      blame: (invariant, what) => {
-        if (ledgers.every(({ excused }) => excused === undefined)) options.blame(invariant, what);
-      },
-    };
+    this.options = options;
     this.ledgers = ledgers;
     this.calls = calls;
     this.ticks = ticks;
-    this.fence = new Fence(this.options, this.keyOf(LOCK));
+    this.fence = new Fence(options, this.ledgerOf(LOCK));
   }
 
   act(step: TransactionStep, done: Done = () => undefined): void {
@@ -73,6 +69,9 @@ export class TransactionClients {
     const lock = ownership && { ownership, onCommit: this.fence.onSent(name, ownership) };
     const call = { step, transaction: { name, parts, attempts: [] }, lock };
     this.history.push(call.transaction);
+    const keys = [...parts.map(({ key }) => key), ...(lock ? [LOCK] : [])];
+    if (parts.some(({ command }) => isWrite(command)))
+      AtomicLedger.tie(keys.map((key) => this.ledgerOf(key)));
     const attempt = (count: number) =>
       this.send(call, count, (answer) => {
         const isDefinite = answer.kind === 'done' || answer.kind === 'refused';
@@ -105,7 +104,10 @@ export class TransactionClients {
     const atMs = Math.floor(world.wallMs(via));
     const isRetry = attempts.some(({ response }) => (response?.answer.kind ?? 'unknown') === 'unknown');
     const writer = step.retries > 0 ? { idempotencyKey: `once-${step.id}`, isRetry } : undefined;
-    const commands: KeyCommand[] = parts.map(({ key, command }) => ({ key: this.keyOf(key), command }));
+    const commands: KeyCommand[] = parts.map(({ key, command }) => ({
+      key: this.ledgerOf(key).key,
+      command,
+    }));
     if (lock !== undefined)
       commands.push({ key: this.fence.key, command: { kind: 'lock', token: lock.ownership.token } });
     narrate(
@@ -130,7 +132,9 @@ export class TransactionClients {
   }
 
   private checkSum({ name, parts }: Transaction, values: readonly Answer[]): void {
-    if (!ACCOUNTS.every((account) => parts.some(({ key }) => key === account))) return;
+    const isChecked = (account: number) =>
+      this.ledgerOf(account).isIntact && parts.some(({ key }) => key === account);
+    if (!ACCOUNTS.every(isChecked)) return;
     const sum = values.reduce(
       (total, value) => total + (value.kind === 'found' ? balanceOf(value.content) : 0),
       0,
@@ -138,8 +142,8 @@ export class TransactionClients {
     if (sum !== 0) this.options.blame('I20', `${name} found balances that sum to ${sum}`);
   }
 
-  private keyOf(index: number) {
-    return must(this.ledgers[index], 'an atomic key of the plan').key;
+  private ledgerOf(index: number): AtomicLedger {
+    return must(this.ledgers[index], 'an atomic key of the plan');
   }
 
   private coordinator(index: number): string {

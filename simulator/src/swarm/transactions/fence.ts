@@ -1,6 +1,7 @@
 import type { Grant, LockAction, LockResult } from '@circlet/coordinator/core/locks/contract.ts';
 import { contenderId } from '@circlet/shared/atomic/lock-format.ts';
 import type { FullKey } from '@circlet/shared/ring/key.ts';
+import type { AtomicLedger } from '../../checks/atomic/ledger.ts';
 import type { ClientsOptions } from '../operation.ts';
 
 /** What clients have learned about one ownership of the lock. */
@@ -21,9 +22,14 @@ export class Fence {
   readonly ownerships: Ownership[] = [];
   private readonly options: Pick<ClientsOptions, 'story' | 'narrate' | 'blame'>;
 
-  constructor(options: Fence['options'], key: FullKey) {
-    this.options = options;
-    this.key = key;
+  constructor(options: Fence['options'], ledger: AtomicLedger) {
+    this.options = {
+      ...options,
+      blame: (invariant, what) => {
+        if (ledger.isIntact) options.blame(invariant, what);
+      },
+    };
+    this.key = ledger.key;
   }
 
   acquire(via: string, id: number, onGrant: (ownership: Ownership) => void): void {

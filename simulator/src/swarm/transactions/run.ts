@@ -1,3 +1,4 @@
+import { must } from '@circlet/shared/assert.ts';
 import { hasIntent } from '@circlet/shared/atomic/register.ts';
 import { equalBytes } from '@circlet/shared/codec/bytes.ts';
 import type { Message } from '@circlet/shared/protocol/message.ts';
@@ -74,14 +75,14 @@ export class TransactionRun {
     this.awaitSettled();
   }
 
-  /** A loss that excuses one key can leave half a transaction, so it ends the history of all. */
+  /** A loss that excuses one key can leave half a transaction, so it ends the history of all keys that are tied to it. */
   checkHistory(): void {
     const history = {
       keys: this.ledgers.slice(0, LOCK).map((ledger) => ledger.history),
       transactions: this.clients.history,
     };
-    const endTick = Math.min(...this.ledgers.flatMap(({ excused }) => excused?.tick ?? []));
-    const why = whyNotSerializable(jointHistoryUntil(history, endTick));
+    const endOf = (key: number) => must(this.ledgers[key], 'an atomic key of the plan').checkedUntil;
+    const why = whyNotSerializable(jointHistoryUntil(history, endOf));
     if (why !== undefined) this.options.blame('I20', why);
     checkBackups(this.options, this.backups, this.ledgers);
   }

@@ -72,9 +72,7 @@ export class EventChecks {
     const revisions = this.revisions.get(watcher);
     const before = revisions?.get(ledger) ?? 0n;
     if (revision === undefined) return;
-    // A primary that loses its commit takes the other keys back too.
-    const sources = this.options.plan.shape.hasTransactions ? this.atomicKeys : [ledger];
-    if (revision < before && sources.every(({ excused }) => excused === undefined))
+    if (revision < before && ledger.isIntact)
       blame(
         'I17',
         `${name} got ${ledger.name} at ${describeRevision(revision)} after ${describeRevision(before)}`,
