@@ -28,6 +28,7 @@ export class NodeView {
   readonly status = new ReportedStatus();
   readonly reads = new Latencies();
   readonly writes = new Latencies();
+  readonly lists = new Latencies();
   readonly readShare = new ReadShare();
   readonly writeWindow = new WriteWindow();
   readonly clock = new ClockOffset();

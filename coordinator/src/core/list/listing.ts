@@ -6,6 +6,7 @@ import type { OperationEnv, Operation, OutgoingRequest, Reply, RequestFailure } 
 import { OwnerWait } from '../rpc/owner-wait.ts';
 import { countFor, patienceOf } from '../request/quorum.ts';
 import { coverWith } from './cover.ts';
+import { hedgeDelayMs } from './hedge-delay.ts';
 import type { ListRequest, ListResponse, ListedKey } from './page.ts';
 
 /** One owner, and the vnodes that it lists. */
@@ -17,9 +18,15 @@ interface OwnerScan {
   at: number;
   /** The owner has listed every key up to this one. */
   reached: Uint8Array;
-  pending: { readonly id: number; readonly sentMs: number } | undefined;
+  pending: { readonly id: number; readonly sentMs: number; mayHedge: boolean } | undefined;
   /** The owner gets no further list request before this time. */
   nextRequestMs: number;
+}
+
+export interface ListingEvents {
+  /** The listing waits for owners that do not reply. This may be called many times. */
+  onStalled?(): void;
+  onDone(response: ListResponse): void;
 }
 
 /**
@@ -38,7 +45,7 @@ const NO_DELIMITER = new Uint8Array(0);
  *                         |
  *    page  apple banana cherry?  not until b has passed it
  *
- * If an owner does not reply, another continues from the page's next key. If none is left, the page waits
+ * If an owner is late or refuses, another continues from the page's next key. If none is left, the page waits
  * until one is back, or until they are down (rule 44), and then reports its vnodes as missing.
  * "Before" and "after" follow the listing's direction.
  */
@@ -50,11 +57,15 @@ export class ListOperation implements Operation {
   private readonly wait: OwnerWait;
   /** A page that has advanced ends at this time, which leaves time to read the keys that it is unsure about. */
   private halfTimeMs = 0;
-  private readonly done: (response: ListResponse) => void;
+  private readonly events: ListingEvents;
+  /** How long an owner may be quiet before others are queried in its place. */
+  private hedgeMs = 0;
+  /** The owners that have been quiet for that long. No hedge returns to one, but a failure of the others may. */
+  private readonly hedged = new Set<string>();
   /** The owners to query for each vnode, under the current N. */
   private r = 0;
   private scans: OwnerScan[] = [];
-  /** The owners already tried for each vnode. None is tried twice. */
+  /** The owners already tried for each vnode. None is tried twice, unless a hedge has replaced it. */
   private tried = new Map<number, Set<string>>();
   private readonly names: ListedKey[] = [];
   /** Every key before this one is in the page, absent, or in a folder that has a key in the page. */
@@ -67,12 +78,12 @@ export class ListOperation implements Operation {
   private isIncomplete = false;
   private isOver = false;
 
-  constructor(id: number, request: ListRequest, deadlineMs: number, done: (response: ListResponse) => void) {
+  constructor(id: number, request: ListRequest, deadlineMs: number, events: ListingEvents) {
     this.id = id;
     this.request = request;
     this.deadlineMs = deadlineMs;
     this.wait = new OwnerWait(this, deadlineMs, patienceOf(request));
-    this.done = done;
+    this.events = events;
     this.order = new ListOrder(request);
     this.nextKey = this.order.first;
   }
@@ -80,13 +91,13 @@ export class ListOperation implements Operation {
   begin(env: OperationEnv): void {
     this.r = countFor(this.request.r, this.request.rLevel, env.ring.topology.replicas);
     this.halfTimeMs = (env.nowMs + this.deadlineMs) / 2;
+    this.hedgeMs = hedgeDelayMs(env.members);
     this.silent.clear();
     this.forgetMissing();
     this.scans = [];
     this.tried = new Map();
     const all = Array.from({ length: env.ring.vnodes }, (_, vnode) => vnode);
     for (let i = 0; i < this.r; i++) this.cover(env, all);
-    env.wake(this, Math.min(this.deadlineMs, env.nowMs + this.nodeTimeoutMs));
     this.advance(env);
   }
 
@@ -97,7 +108,6 @@ export class ListOperation implements Operation {
   onReply(env: OperationEnv, node: string, requestId: number, reply: Reply): void {
     const scan = this.scans.find(({ pending }) => pending?.id === requestId);
     if (reply.kind !== 'listReply' || scan?.node !== node) return;
-    env.node(node).roundTripMs = env.nowMs - (scan.pending?.sentMs ?? env.nowMs);
     scan.pending = undefined;
     const from = this.nextKeyOf(scan);
     scan.names = reply.names.filter(({ key }) => this.order.isAhead(key, from));
@@ -146,8 +156,35 @@ export class ListOperation implements Operation {
       env.node(scan.node).readShare.recordLag(env.nowMs);
       this.replace(env, scan);
     }
-    env.wake(this, Math.min(this.deadlineMs, env.nowMs + this.nodeTimeoutMs));
+    for (const scan of this.scans.filter((each) => env.nowMs >= this.hedgeTimeMs(env, each)))
+      this.hedge(env, scan);
     this.advance(env);
+  }
+
+  /** A node that still sends other replies is only busy, and a hedge would add to the load. */
+  private hedgeTimeMs(env: OperationEnv, { node, pending }: OwnerScan): number {
+    if (pending?.mayHedge !== true) return Number.POSITIVE_INFINITY;
+    return Math.max(pending.sentMs, env.node(node).heardMs) + this.hedgeMs;
+  }
+
+  /** Gives the vnodes of a quiet owner to others, if each has one. Later pages and gets avoid the owner. */
+  private hedge(env: OperationEnv, scan: OwnerScan): void {
+    const { node, vnodes, pending } = scan;
+    if (pending !== undefined) pending.mayHedge = false;
+    this.hedged.add(node);
+    env.node(node).readShare.recordLag(env.nowMs);
+    const hasSpare = (vnode: number) =>
+      env.preferences(vnode).owners.some((owner) => {
+        const view = env.node(owner);
+        const isUntried = this.tried.get(vnode)?.has(owner) !== true && !this.hedged.has(owner);
+        return isUntried && view.isUsable(env.nowMs);
+      });
+    if (![...vnodes].every(hasSpare)) {
+      this.events.onStalled?.();
+      return;
+    }
+    this.replace(env, scan);
+    for (const vnode of vnodes) this.tried.get(vnode)?.delete(node);
   }
 
   /** Forgets the missing vnodes, unless the page has already gone on without them. */
@@ -225,10 +262,13 @@ export class ListOperation implements Operation {
    */
   private advance(env: OperationEnv): void {
     const { order } = this;
-    const { limit } = this.request;
+    const { limit, enough = limit } = this.request;
     if (this.missing.size > 0 && !this.isIncomplete) {
       // The page names its missing vnodes, so it may go on in a stall too.
-      if (this.wait.untilDown(env, this.neededOwners(env), 'give_up')) return;
+      if (this.wait.untilDown(env, this.neededOwners(env), 'give_up')) {
+        this.events.onStalled?.();
+        return;
+      }
       this.isIncomplete = true;
       this.halfTimeMs = (env.nowMs + this.deadlineMs) / 2;
     }
@@ -240,9 +280,8 @@ export class ListOperation implements Operation {
         if (key !== undefined && (first === undefined || order.compare(key, first) < 0)) first = key;
         if (key !== undefined || order.isOver(this.nextKeyOf(scan))) continue;
         areAllDone = false;
-        if (scan.pending !== undefined || this.names.length >= limit) continue;
-        if (env.nowMs >= scan.nextRequestMs) this.requestKeys(env, scan);
-        else env.wake(this, scan.nextRequestMs);
+        if (scan.pending === undefined && this.names.length < enough && env.nowMs >= scan.nextRequestMs)
+          this.requestKeys(env, scan);
       }
       if (this.names.length >= limit || (first === undefined && areAllDone)) {
         this.end(env, first === undefined && areAllDone ? undefined : this.nextKey);
@@ -250,10 +289,23 @@ export class ListOperation implements Operation {
       }
       if (first === undefined || this.isAnyScanBefore(first)) {
         this.advanceNextKey();
+        if (this.names.length >= enough) this.end(env, this.nextKey);
+        else this.setTimer(env);
         return;
       }
       this.takeKey(first);
     }
+  }
+
+  private setTimer(env: OperationEnv): void {
+    let atMs = Math.min(this.deadlineMs, env.nowMs + this.nodeTimeoutMs);
+    for (const scan of this.scans) {
+      const { pending, nextRequestMs } = scan;
+      if (pending !== undefined)
+        atMs = Math.min(atMs, pending.sentMs + this.nodeTimeoutMs, this.hedgeTimeMs(env, scan));
+      else if (nextRequestMs > env.nowMs) atMs = Math.min(atMs, nextRequestMs);
+    }
+    env.wake(this, Math.max(env.nowMs, atMs));
   }
 
   /** The page's next key is beyond the scan's if another scan has shown that a folder exists. */
@@ -323,9 +375,9 @@ export class ListOperation implements Operation {
     scan.pending = {
       id: env.sendRequest(this, scan.node, this.requestFor(env, scan), this.deadlineMs),
       sentMs: env.nowMs,
+      mayHedge: true,
     };
     scan.nextRequestMs = env.nowMs + PACE_MS;
-    env.wake(this, Math.min(this.deadlineMs, env.nowMs + this.nodeTimeoutMs));
   }
 
   private requestFor(env: OperationEnv, scan: OwnerScan): OutgoingRequest {
@@ -336,16 +388,24 @@ export class ListOperation implements Operation {
     // `list` returns a hundred keys whatever the page needs.
     if (!reverse && !this.order.hasFolders && !env.node(scan.node).peer.can('browse'))
       return { kind: 'list', ...list };
-    // One key more than the page needs shows whether it is the last page.
-    const limit = this.request.limit - this.names.length + 1;
+    const limit = this.limitFor(env, scan);
     return { kind: 'browse', ...list, reverse, delimiter, prefixBytes, limit, atMs: Math.floor(atMs) };
+  }
+
+  /** Keys are hashed, so a scan seldom has more than its share plus three standard deviations. It may have every folder. */
+  private limitFor(env: OperationEnv, scan: OwnerScan): number {
+    // One key more than the page needs shows whether it is the last page.
+    const wanted = this.request.limit - this.names.length + 1;
+    if (this.order.hasFolders) return wanted;
+    const share = (wanted * scan.vnodes.size) / env.ring.vnodes;
+    return Math.min(wanted, Math.ceil(share + 3 * Math.sqrt(share)) + 2);
   }
 
   private end(env: OperationEnv, next: Uint8Array | undefined): void {
     if (this.isOver) return;
     this.isOver = true;
     env.finish(this);
-    this.done({
+    this.events.onDone({
       kind: 'listed',
       names: this.names,
       next,

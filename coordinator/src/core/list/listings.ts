@@ -5,8 +5,13 @@ import type { Step } from '../step.ts';
 import { ListOperation } from './listing.ts';
 import type { ListRequest, ListResponse } from './page.ts';
 
-/** Each running listing queries the whole cluster, and can hold ten thousand keys. */
-const RUNNING_MAX = 16;
+/** Each listing queries the whole cluster, so only this many small pages and this many large ones do that at once. */
+const TURNS = 16;
+/** A small page needs one request to each owner, and must not wait behind those that need a hundred. */
+const SMALL_PAGE_KEYS = 100;
+/** These two bound the memory of the listings that have begun, which includes those that have stalled. */
+const RUNNING_MAX = 256;
+const KEYS_MAX = 160_000;
 const WAITING_MAX = 256;
 
 interface Waiting {
@@ -14,15 +19,24 @@ interface Waiting {
   readonly deadlineMs: number;
 }
 
+/** The listings of one size. */
+interface Lane {
+  waiting: Waiting[];
+  turns: number;
+  /** The keys that its running listings may hold. */
+  keys: number;
+}
+
 /**
- * Starts a {@link ListOperation} for each list request, in the order of arrival. A request that has waited for half of its
- * timeout is refused.
+ * Starts a {@link ListOperation} for each list request, in the order of arrival among those of its size. A listing that
+ * stalls gives its turn to the next. A request that has waited for half of its timeout is refused.
  */
 export class Listings {
   private readonly step: Step;
   private readonly clusterState: Pick<ClusterState, 'takesRequests'>;
   private readonly operations: Pick<Operations, 'begin' | 'recordIn'>;
-  private waiting: Waiting[] = [];
+  private readonly small: Lane = { waiting: [], turns: 0, keys: 0 };
+  private readonly large: Lane = { waiting: [], turns: 0, keys: 0 };
   private running = 0;
 
   constructor(
@@ -36,37 +50,53 @@ export class Listings {
   }
 
   begin(request: ListRequest): void {
-    const { step } = this;
+    const { waiting } = request.limit <= SMALL_PAGE_KEYS ? this.small : this.large;
     if (!this.clusterState.takesRequests(patienceOf(request))) this.refuse(request, 'not_ready');
-    else if (this.waiting.length >= WAITING_MAX) this.refuse(request, 'overloaded');
-    else this.waiting.push({ request, deadlineMs: step.nowMs + request.timeoutMs });
+    else if (waiting.length >= WAITING_MAX) this.refuse(request, 'overloaded');
+    else waiting.push({ request, deadlineMs: this.step.nowMs + request.timeoutMs });
   }
 
   /** Starts the listings for which there is room. Call it after each event. */
   advance(): void {
-    while (this.running < RUNNING_MAX) {
-      const next = this.waiting.shift();
-      if (next === undefined) return;
-      this.start(next);
-    }
+    this.startWaiting(this.small);
+    this.startWaiting(this.large);
   }
 
   tick(): void {
     const isLate = ({ request, deadlineMs }: Waiting) =>
       this.step.nowMs >= deadlineMs - request.timeoutMs / 2;
-    for (const { request } of this.waiting.filter(isLate)) this.refuse(request, 'overloaded');
-    this.waiting = this.waiting.filter((each) => !isLate(each));
+    for (const lane of [this.small, this.large]) {
+      for (const { request } of lane.waiting.filter(isLate)) this.refuse(request, 'overloaded');
+      lane.waiting = lane.waiting.filter((each) => !isLate(each));
+    }
   }
 
-  private start({ request, deadlineMs }: Waiting): void {
+  private startWaiting(lane: Lane): void {
+    while (lane.turns < TURNS && lane.keys < KEYS_MAX && this.running < RUNNING_MAX) {
+      const next = lane.waiting.shift();
+      if (next === undefined) return;
+      this.start(lane, next);
+    }
+  }
+
+  private start(lane: Lane, { request, deadlineMs }: Waiting): void {
     const { step, operations } = this;
     this.running++;
-    const done = (response: ListResponse) => {
+    lane.turns++;
+    lane.keys += request.limit;
+    let hasTurn = true;
+    const endTurn = () => {
+      if (hasTurn) lane.turns--;
+      hasTurn = false;
+    };
+    const onDone = (response: ListResponse) => {
+      endTurn();
       this.running--;
+      lane.keys -= request.limit;
       step.respond(request.id, response);
     };
     operations.begin(
-      new ListOperation(step.nextId(), request, deadlineMs, done),
+      new ListOperation(step.nextId(), request, deadlineMs, { onStalled: endTurn, onDone }),
       undefined,
       operations.recordIn(request.traceBuffer),
     );

@@ -6,6 +6,8 @@ import type { TraceBuffer } from '../rpc/trace-buffer.ts';
 export interface ListRequest extends ListRange {
   readonly id: number;
   readonly limit: number;
+  /** Once the page has this many keys, it takes what the owners have already sent, and asks for no more. Default: `limit`. */
+  readonly enough?: number | undefined;
   /** How many owners of each key to query: 1..N. */
   readonly r: number;
   /** Set if `r` was given as `quorum` or `all`. It then follows N. */

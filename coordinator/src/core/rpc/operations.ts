@@ -261,12 +261,22 @@ export class Operations implements OperationEnv {
     const reply = joinParts(sent, from.boot, message);
     if (reply === undefined) return;
     this.complete(sent, reply);
-    const view = this.node(from.name);
-    const { kind } = sent.request;
-    if (!isListRequest(sent.request))
-      (kind === 'read' ? view.reads : view.writes).add(this.nowMs - sent.sentMs);
-    if (isWrite(sent.request)) view.writeWindow.recordReply(sent.sentMs, this.nowMs);
+    this.recordLatency(sent);
     sent.operation.onReply(this, from.name, sent.knownAs, reply);
+  }
+
+  private recordLatency({ node, request, sentMs }: OutstandingRequest): void {
+    const view = this.node(node);
+    const tookMs = this.nowMs - sentMs;
+    if (request.kind === 'read') {
+      view.reads.add(tookMs);
+    } else if (isListRequest(request)) {
+      view.lists.add(tookMs);
+      view.roundTripMs = tookMs;
+    } else {
+      view.writes.add(tookMs);
+      view.writeWindow.recordReply(sentMs, this.nowMs);
+    }
   }
 
   onRefused(from: FrameHeader, { id, reason, monoMs }: MessageOf<'refused'>): void {

@@ -95,7 +95,7 @@ export class QuorumReads implements Reads {
     const id = step.nextId();
     const { r, levels } = this.quorum;
     const request = { id, from, end, limit: PAGE_KEYS, r, rLevel: levels?.r, atMs, timeoutMs: TIMEOUT_MS };
-    operations.begin(new ListOperation(id, request, step.nowMs + TIMEOUT_MS, done));
+    operations.begin(new ListOperation(id, request, step.nowMs + TIMEOUT_MS, { onDone: done }));
   }
 
   private get quorum(): Quorum {

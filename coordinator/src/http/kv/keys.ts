@@ -160,11 +160,11 @@ class Page {
     return this.isCutShort || this.bytes >= SIBLINGS_RESPONSE_BYTES_MAX;
   }
 
-  /** The number of keys to read at once: no more than would fill the page, at the average size so far. */
-  private get concurrency(): number {
-    if (!this.params.values) return BATCH_CONCURRENCY;
+  /** The number of further keys that would fill the page, at the average size so far. */
+  private get room(): number {
+    if (!this.params.values) return Number.POSITIVE_INFINITY;
     const each = this.items.length === 0 ? VALUE_BYTES_MAX : this.bytes / this.items.length;
-    return Math.min(BATCH_CONCURRENCY, Math.ceil((SIBLINGS_RESPONSE_BYTES_MAX - this.bytes) / each));
+    return Math.ceil((SIBLINGS_RESPONSE_BYTES_MAX - this.bytes) / each);
   }
 
   private get leftMs(): number {
@@ -174,12 +174,8 @@ class Page {
   private async fetchKeys(from: Uint8Array, limit: number): Promise<void> {
     const { order } = this;
     const { port, nowMs } = this.options;
-    const { quorum, values } = this.params;
-    const range = {
-      ...this.range,
-      ...order.rest(from),
-      limit: values ? Math.min(limit, this.concurrency) : limit,
-    };
+    const { quorum } = this.params;
+    const range = { ...this.range, ...order.rest(from), limit, enough: Math.min(limit, this.room) };
     const times = { timeoutMs: this.leftMs, patienceMs: patienceOf(quorum) };
     const atMs = nowMs();
     if (atMs === undefined) throw new Refused(port.cluster.ring === undefined ? NOT_READY : CLOCK_UNKNOWN);
@@ -201,7 +197,7 @@ class Page {
         return;
       }
       if (isToRead) {
-        const group = toRead.slice(read.size, read.size + this.concurrency);
+        const group = toRead.slice(read.size, read.size + Math.min(BATCH_CONCURRENCY, this.room));
         const found = await Promise.all(group.map((each) => this.read(each)));
         group.forEach((each, at) => read.set(each, found[at]));
       }

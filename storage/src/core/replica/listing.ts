@@ -30,7 +30,7 @@ export function listKeys(
   let reached = order.first;
   let bytes = 0;
   let live = 0;
-  let count = order.hasFolders ? NAMES_AFTER_FOLDER : NAMES_MAX;
+  let count = order.hasFolders ? NAMES_AFTER_FOLDER : Math.min(NAMES_MAX, Math.max(1, limit));
   for (let left = NAMES_MAX; left > 0 && !order.isOver(reached); ) {
     const { from, end } = order.rest(reached);
     const found = store.scanKeys(from, end, count, order.reverse);
