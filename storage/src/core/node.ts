@@ -212,6 +212,17 @@ export class StorageNode implements Machine<StorageEvent, StorageEffect>, Step {
       const fields = { kind: publicNameOf(message.kind), from: from.name, reason: error.message };
       this.effects.push(log('warn', 'bad_message', fields));
     }
+    if (message.kind === 'lead') this.afterWrite(message.body.length);
+    else if (message.kind === 'merge' || message.kind === 'vote') this.afterWrite(message.state.length);
+    else if ('payload' in message) this.afterWrite(message.payload.length);
+  }
+
+  /** Gives the jobs that restore copies their share of a saturated node. */
+  private afterWrite(bytes: number): void {
+    const runSlice = this.components.runner.onWrite(this.now.monoMs, bytes);
+    if (runSlice === undefined) return;
+    this.countedEvents++;
+    runSlice(this);
   }
 
   private onTimer(timer: StorageTimer): void {

@@ -16,6 +16,10 @@ export const BUDGET = {
   quietPerWork: 100,
   /** A slice that is due lets requests go first for this long, so a saturated node still gives jobs some time. */
   yieldMs: 15,
+  /** On a saturated node, a chore lets the jobs that restore copies or must keep up go first for this long. */
+  choreWaitMsMax: 1_000,
+  /** A slice among the writes has at least this many rows, because each slice costs messages. */
+  owedRowsMin: 16,
   /** A slice that met a frozen process or disk must not stop all jobs for several times as long. */
   pauseMsMax: 500,
 } as const;

@@ -27,6 +27,10 @@ export class Inbox {
     return this.bytes > BYTES_MAX || this.messages.length >= MESSAGES_MAX;
   }
 
+  get isEmpty(): boolean {
+    return this.messages.length === 0;
+  }
+
   add(step: Step, entries: readonly WireStatePart[], onEntries: OnEntries): void {
     for (const entry of entries) this.bytes += partBytes(entry);
     this.messages.push({ entries, onEntries });

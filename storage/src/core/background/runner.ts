@@ -1,4 +1,6 @@
+import { must } from '@circlet/shared/assert.ts';
 import { after, type Step } from '../effects.ts';
+import { Arrears } from './arrears.ts';
 import {
   BUDGET,
   Budget,
@@ -17,6 +19,12 @@ export type JobTable = Readonly<Record<JobName, JobCosts>>;
 /** In bytes per second. A limit may be infinite. */
 export type RateLimits = Readonly<Record<RateLimit, number>>;
 
+interface Waiting {
+  readonly name: JobName;
+  readonly run: Slice;
+  sinceMs: number;
+}
+
 /**
  * Runs all background work of a node (`jobs.ts`) within one {@link Budget}. Jobs take turns, a slice each.
  *
@@ -26,6 +34,9 @@ export type RateLimits = Readonly<Record<RateLimit, number>>;
  *
  * The next timer shows how long the slice took, commit included. {@link SliceCost} turns that into the size of
  * later slices, and the budget into a pause.
+ *
+ * On a saturated node the timers wait behind the requests. Jobs that restore copies then go before the chores, and
+ * also run among the writes, at the rate of their {@link Arrears}.
  */
 export class Runner {
   private readonly jobs: JobTable;
@@ -33,7 +44,8 @@ export class Runner {
   private readonly volume: Volume | undefined;
   private readonly budget: Budget;
   /** At most one slice waits per job and peer, and slices run in arrival order. */
-  private readonly waiting = new Map<string, { readonly name: JobName; readonly run: Slice }>();
+  private readonly waiting = new Map<string, Waiting>();
+  private readonly arrears = new Arrears();
   private readonly costs = new Map<JobName, SliceCost>();
   private timer: { readonly id: number; readonly dueMs: number } | undefined;
   private timers = 0;
@@ -57,6 +69,24 @@ export class Runner {
     this.hasNewRequests = true;
   }
 
+  /** Records a write from a coordinator. Returns a slice that should run right after it, if one is overdue. */
+  onWrite(nowMs: number, bytes: number): ((step: Step) => void) | undefined {
+    this.arrears.onWrite(bytes);
+    for (const [key, { name, sinceMs }] of this.waiting) {
+      const job = this.jobs[name];
+      const rows = Math.floor(this.arrears.rowsOwed(name, job));
+      if (rows < BUDGET.owedRowsMin || nowMs - sinceMs <= BUDGET.yieldMs || this.waitMs(name, nowMs) > 0)
+        continue;
+      return (step) => {
+        this.runSlice(step, key, sizeOf(job, rows, Number.POSITIVE_INFINITY));
+        // That was not the turn for which the job waits.
+        const next = this.waiting.get(key);
+        if (next !== undefined) next.sinceMs = sinceMs;
+      };
+    }
+    return undefined;
+  }
+
   /** Discards the waiting slices, which belong to an earlier topology. */
   clear(): void {
     this.waiting.clear();
@@ -64,7 +94,8 @@ export class Runner {
 
   /** Queues one slice, replacing any that waits for the same job and peer. */
   submit(step: Step, name: JobName, run: Slice, peer = ''): void {
-    this.waiting.set(`${name} ${peer}`, { name, run });
+    const key = `${name} ${peer}`;
+    this.waiting.set(key, { name, run, sinceMs: this.waiting.get(key)?.sinceMs ?? step.now.monoMs });
     this.wakeIn(step, this.waitMs(name, step.now.monoMs));
   }
 
@@ -89,42 +120,56 @@ export class Runner {
     const pauseMs = (name: JobName) => timerMs(this.budget.nextSliceMs(this.jobs[name]) - monoMs);
     const waits = waiting.map(([, { name }]) => Math.max(pauseMs(name), this.waitMs(name, monoMs)));
     if (waits.length > 0) this.wakeIn(step, Math.min(...waits));
-    const next = waiting[waits.indexOf(0)];
-    if (next !== undefined && hasNewRequests) {
+    const due = waiting.filter((_, i) => waits[i] === 0);
+    if (due.length > 0 && hasNewRequests) {
       this.yieldingSinceMs ??= monoMs;
       if (monoMs - this.yieldingSinceMs < BUDGET.yieldMs) return;
     }
     this.yieldingSinceMs = undefined;
-    if (next === undefined) return;
-    const [key, { name, run }] = next;
-    this.waiting.delete(key);
-    this.run(step, name, run, hasNewRequests);
+    const urgent = hasNewRequests ? due.find(([, each]) => this.isUrgent(each, monoMs)) : undefined;
+    const next = urgent ?? due[0];
+    if (next !== undefined) this.runInTurn(step, next[0], next[1].name, hasNewRequests);
   }
 
-  private run(step: Step, name: JobName, run: Slice, isBesideRequests: boolean): void {
+  private isUrgent({ name, sinceMs }: Waiting, nowMs: number): boolean {
+    const { restoresCopies, mustKeepUp } = this.jobs[name];
+    return restoresCopies === true || mustKeepUp === true || nowMs - sinceMs >= BUDGET.choreWaitMsMax;
+  }
+
+  private runInTurn(step: Step, key: string, name: JobName, isBesideRequests: boolean): void {
     const { monoMs } = step.now;
     const job = this.jobs[name];
     const cost = this.costs.get(name) ?? new SliceCost(job);
     this.costs.set(name, cost);
     const allowed = this.budget.allowance(job, monoMs);
-    const { rows, bytes } = sizeOf(job, cost.nextRows(allowed.ms, allowed.operations), allowed.operations);
-    const bytesPerMs = job.limit === undefined ? Number.POSITIVE_INFINITY : this.limits[job.limit] / 1000;
+    const size = sizeOf(job, cost.nextRows(allowed.ms, allowed.operations), allowed.operations);
     const readsBefore = this.volume?.reads() ?? 0;
-    const work = run(step, { rows, bytes: Math.min(bytes, bytesPerMs * BURST_MS) });
+    const work = this.runSlice(step, key, size);
     if (work === undefined) return;
-    if (job.limit !== undefined) {
-      const fromMs = Math.max(this.allowedAtMs[job.limit], monoMs - BURST_MS);
-      this.allowedAtMs[job.limit] = fromMs + (work.transferred ?? 0) / bytesPerMs;
-    }
     this.measure = (endedMs) => {
-      const handled = Math.max(work.rows, work.bytes / BYTES_PER_ROW);
+      const handled = rowsOf(work);
       const operations = operationsOf(job, work, (this.volume?.reads() ?? 0) - readsBefore);
       // The duration of a commit group that also served requests says little about the job.
       const tookMs = isBesideRequests ? Math.min(allowed.ms, endedMs - monoMs) : endedMs - monoMs;
-      if (!isBesideRequests) cost.record(rows, handled, tookMs);
+      if (!isBesideRequests) cost.record(size.rows, handled, tookMs);
       cost.recordOperations(handled, operations);
       this.budget.charge(job, monoMs, tookMs, operations + (job.isWriting ? OPERATIONS_PER_COMMIT : 0));
     };
+  }
+
+  private runSlice(step: Step, key: string, { rows, bytes }: SliceSize): Work | undefined {
+    const { name, run } = must(this.waiting.get(key), 'the slice waits');
+    this.waiting.delete(key);
+    const job = this.jobs[name];
+    const bytesPerMs = job.limit === undefined ? Number.POSITIVE_INFINITY : this.limits[job.limit] / 1000;
+    const work = run(step, { rows, bytes: Math.min(bytes, bytesPerMs * BURST_MS) });
+    if (work === undefined) return undefined;
+    this.arrears.pay(name, job, rowsOf(work));
+    if (job.limit !== undefined) {
+      const fromMs = Math.max(this.allowedAtMs[job.limit], step.now.monoMs - BURST_MS);
+      this.allowedAtMs[job.limit] = fromMs + (work.transferred ?? 0) / bytesPerMs;
+    }
+    return work;
   }
 
   private waitMs(name: JobName, nowMs: number): number {
@@ -139,6 +184,8 @@ export class Runner {
     step.effects.push(after(afterMs, { kind: 'job', id: this.timer.id }));
   }
 }
+
+const rowsOf = ({ rows, bytes }: Work): number => Math.max(rows, bytes / BYTES_PER_ROW);
 
 /** Timers are no more exact than a millisecond. */
 const timerMs = (ms: number): number => (ms >= 1 ? ms : 0);

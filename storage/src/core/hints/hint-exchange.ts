@@ -95,6 +95,7 @@ export class HintExchange {
           if (message.keys > 0) step.effects.push(toPeer(from, { kind: 'hintRefused', why: 'full' }));
           return;
         }
+        if (!this.inbox.isEmpty) this.pulls.extend(from, step.now.monoMs);
         const pull = this.pulls.onOffer(from, message.keys, step.now.monoMs);
         if (pull !== undefined) step.effects.push(toPeer(from, { kind: 'hintPull', ...pull }));
         return;

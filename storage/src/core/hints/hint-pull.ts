@@ -46,6 +46,12 @@ export class HintPulls {
     return this.request(holder, NO_KEY, { parts: new Map(), timeout }, nowMs);
   }
 
+  /** Restarts the timeout of a pull whose page may be waiting here. A new pull would discard that page, and queue behind the same ones. */
+  extend(holder: string, nowMs: number): void {
+    const running = this.pulls.get(holder);
+    if (running !== undefined) this.pulls.set(holder, { ...running, lastActiveMs: nowMs });
+  }
+
   /** Returns whether a page belongs to the running pull. */
   expects(holder: string, page: HintPage): boolean {
     const running = this.pulls.get(holder);

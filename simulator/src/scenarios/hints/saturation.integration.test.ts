@@ -1,0 +1,27 @@
+import { expect, it } from 'vitest';
+import { SteadyLoad } from '../quorums/steady-load.ts';
+import { Story } from '../story.ts';
+import { DEFAULT_REPAIR } from '../zones/traffic.ts';
+
+const ABSENCE_MS = 10_000;
+/** A volume stores 300 entries a second, so four nodes take 400 puts. */
+const commitMs = (_node: string, entries: number) => entries && 2 + (1_000 * entries) / 300;
+
+it.each([
+  [500, 'a saturated'],
+  [200, 'a half idle'],
+])('at %i puts a second, a node of %s cluster catches up within twice its absence', (perSecond) => {
+  const options = { storage: 4, coordinators: 1, requestsMax: 2_000, commitMs, repair: DEFAULT_REPAIR };
+  const story = new Story({ seed: 1, ...options });
+  const load = new SteadyLoad(story, 'plain');
+  load.run(perSecond, 3_000);
+  story.world.crash('n1');
+  load.run(perSecond, ABSENCE_MS);
+  const missed = story.hints();
+  expect(missed).toBeGreaterThan(1_000);
+  story.world.start('n1');
+  load.run(perSecond, 2 * ABSENCE_MS);
+  expect(story.hints()).toBeLessThan(missed / 20);
+  const { written: _written, 'overloaded, none': _refused, ...failures } = load.counts;
+  expect(failures).toEqual({});
+});
