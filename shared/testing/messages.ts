@@ -170,20 +170,21 @@ export function kindsOf(any: Ingredients): Kinds {
     terms: orAbsent(fc.record({ isNumbered: fc.boolean(), lifetimeMs: orAbsent(any.number) })),
     ifRevision: orAbsent(fc.record({ epoch: any.number, count: any.number })),
   };
+  const led = {
+    id,
+    outcome: fc.constantFrom('minted', 'held', 'closed'),
+    context: fc.option(any.context, { nil: undefined }),
+    dots: any.dots,
+    writtenAtMs: any.number,
+    ttlSeconds: fc.option(any.number, { nil: undefined }),
+    contextEpoch: any.number,
+    ...part,
+    siblingLeft: orAbsent(fc.record({ id })),
+  };
   return {
     lead: fc.tuple(lead, any.write).map(([fields, write]) => ({ kind: 'lead', ...fields, ...write })),
-    leadReply: fc.record({
-      kind: fc.constant('leadReply'),
-      id,
-      outcome: fc.constantFrom('minted', 'held', 'closed'),
-      context: fc.option(any.context, { nil: undefined }),
-      dots: any.dots,
-      writtenAtMs: any.number,
-      ttlSeconds: fc.option(any.number, { nil: undefined }),
-      contextEpoch: any.number,
-      ...part,
-      siblingLeft: orAbsent(fc.record({ id })),
-    }),
+    leadReply: fc.record({ kind: fc.constant('leadReply'), ...led }),
+    earlyDot: fc.record({ kind: fc.constant('earlyDot'), ...led }),
     merge: fc.record({
       kind: fc.constant('merge'),
       ...request,

@@ -317,6 +317,9 @@ export class Coordinator implements Machine<CoordinatorEvent, CoordinatorEffect>
         case 'voteReply':
           operations.onReply(from, message);
           break;
+        case 'earlyDot':
+          operations.onEarlyDot(from, message);
+          break;
         case 'refused':
           operations.onRefused(from, message);
           this.watches.onRefused(from, message);

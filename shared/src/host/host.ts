@@ -3,6 +3,7 @@ import { publicNameOf } from '../protocol/public-names.ts';
 import type { Message } from '../protocol/message.ts';
 import type { Channel } from '../protocol/subjects.ts';
 import { describeError, describeFailure } from './describe-failure.ts';
+import { earlyDotOf } from './early-dot.ts';
 import { FrameGate } from './frame-gate.ts';
 import { HeldGroup } from './held-group.ts';
 import { Inbox } from './inbox.ts';
@@ -24,7 +25,8 @@ import { Traffic } from './traffic.ts';
  * commit under load and adds no delay when idle. Under overload, the {@link Inbox} decides what goes first.
  *
  * On a slow disk the commit returns before its sync. The host then holds the group's effects until the sync
- * ends, and meanwhile handles only the messages that may overtake it (`held-group.ts`).
+ * ends, and meanwhile handles only the messages that may overtake it (`held-group.ts`). Only a lead's
+ * dots leave before that (`early-dot.ts`).
  */
 
 /** Events that every pod's machine understands besides its own. */
@@ -235,8 +237,21 @@ export class Host<Event, Timer, Answer> {
         this.inbox.groupLimit.record(events.length, clock.now().monoMs - now.monoMs, sync !== undefined);
       this.complete(effects, now, observed);
     };
-    if (sync === undefined) complete();
-    else this.hold(new HeldGroup(sync, now.monoMs, complete));
+    if (sync === undefined) {
+      complete();
+      return;
+    }
+    this.sendEarlyDots(effects, now);
+    this.hold(new HeldGroup(sync, now.monoMs, complete));
+  }
+
+  private sendEarlyDots(effects: readonly HostEffect<Timer, Answer>[], now: Now): void {
+    for (const effect of effects) {
+      if (effect.kind !== 'send') continue;
+      const message = earlyDotOf(effect.message);
+      if (message !== undefined) this.send({ ...effect, message }, now);
+    }
+    this.outbox.flush();
   }
 
   private hold(held: HeldGroup): void {

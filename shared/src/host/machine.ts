@@ -5,7 +5,7 @@
  * The machine is synchronous: it takes one event and the time, updates its own state and its store, and
  * returns effects. It may throw only before its first mutation. The host turns messages, requests and expired
  * timers into events, handles a group of them in one store transaction, and performs the effects after the
- * commit, so nothing is sent that a crash could undo. If the commit fails, the effects are dropped and the
+ * commit, so nothing is promised that a crash could undo. If the commit fails, the effects are dropped and the
  * machine is rebuilt from its store (rule 20).
  */
 export interface Machine<Event, Effect> {

@@ -54,6 +54,7 @@ export class Traffic {
 const NAMES: Readonly<Record<MessageKind, TrafficName>> = {
   lead: 'requests',
   leadReply: 'requests',
+  earlyDot: 'requests',
   merge: 'requests',
   mergeReply: 'requests',
   read: 'requests',

@@ -178,6 +178,7 @@ const schemas = {
   stepReply: [131, stepReply],
   sweepIntents: [140, sweepIntents],
   backupCut: [145, backupCut],
+  earlyDot: [146, leadReply],
 } as const satisfies Record<string, readonly [number, Schema<unknown>]>;
 
 type Schemas = typeof schemas;

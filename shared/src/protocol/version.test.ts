@@ -168,7 +168,7 @@ describe('the wire protocol', () => {
       topologyLayout,
     ];
     expect(sha256(...layouts), WHAT_TO_DO).toBe(
-      '8d08c33505aace479e72875821258092315a1c9108bb4d721be5b0fd42997dfb',
+      'd63573c68bce7e3aa6491c72a5dea70df3b8c32e4957abe782411c9a116cd1b0',
     );
   });
 
@@ -313,6 +313,7 @@ describe('message tags', () => {
       '131 stepReply',
       '140 sweepIntents',
       '145 backupCut',
+      '146 earlyDot',
     ]);
   });
 });

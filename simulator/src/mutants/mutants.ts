@@ -2,6 +2,7 @@ import { BACKUP_MUTANTS } from './backup-mutants.ts';
 import { CUT_MUTANTS } from './cut-mutants.ts';
 import { DEFAULT_MUTANTS } from './default-mutants.ts';
 import { DISK_MUTANTS } from './disk-mutants.ts';
+import { EARLY_DOT_MUTANTS } from './early-dot-mutants.ts';
 import { EXPIRY_MUTANTS } from './expiry-mutants.ts';
 import { GUARD_MUTANTS } from './guard-mutants.ts';
 import { LATENCY_MUTANTS } from './latency-mutants.ts';
@@ -292,8 +293,8 @@ export const MUTANTS: readonly Mutant[] = [
     name: 'ack-before-sync',
     breaks: 'rule 20: on a slow disk, effects are sent before the sync has ended',
     file: HOST,
-    from: 'if (sync === undefined) complete();\n    else this.hold(',
-    to: 'this.complete(effects.splice(0), now, observed);\n    if (sync !== undefined) this.hold(',
+    from: 'this.sendEarlyDots(effects, now);',
+    to: 'this.sendEarlyDots(effects, now);\n    this.complete(effects.splice(0), now, observed);',
   },
   {
     name: 'read-of-unsynced-row',
@@ -1831,6 +1832,7 @@ export const MUTANTS: readonly Mutant[] = [
   ...DISK_MUTANTS,
   ...EXPIRY_MUTANTS,
   ...LATENCY_MUTANTS,
+  ...EARLY_DOT_MUTANTS,
   ...REPLACE_MUTANTS,
   ...SILENCE_MUTANTS,
   ...SWEEP_MUTANTS,

@@ -244,7 +244,7 @@ export function crashesInSync(draw: Draw, shape: Shape, busyMs: number): FaultSt
       fault: 'crashInTurn',
       pod: `n${draw.between(1, shape.storage - shape.spares)}`,
       on: draw.pick(['lead', 'merge']),
-      point: 'afterCommit',
+      point: 'inSync',
     }),
   );
 }

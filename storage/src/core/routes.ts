@@ -404,6 +404,7 @@ export const ROUTES: { readonly [K in MessageKind]: Route<Extract<Message, { kin
 
   // Sent only to coordinators, or consumed by the host.
   leadReply: undefined,
+  earlyDot: undefined,
   mergeReply: undefined,
   readReply: undefined,
   listReply: undefined,

@@ -115,6 +115,8 @@ export interface Operation {
   onNodeGone(env: OperationEnv, node: string): void;
   /** Reports that a request is unlikely to get a reply soon: its node hangs, or a NATS server has lost it. */
   onStuck?(env: OperationEnv, node: string, requestId: number): void;
+  /** For a write: reports the dot that its lead has minted and not yet synced (rule 57). The reply is still to come. */
+  onEarlyDot?(env: OperationEnv, requestId: number, early: MessageOf<'leadReply'>): void;
   /** For a write: reports that a replica holds a sibling beside it. */
   onSiblingLeft?(): void;
   /** For a read: returns the owners that need read repair, according to the replies so far. */

@@ -33,6 +33,8 @@ interface OutstandingRequest extends SentRequest {
   readonly knownAs: number;
   /** This is the one retry after a refusal for a wrong boot, clock or epoch. */
   readonly isRetry: boolean;
+  /** The lead has sent its dot, so a retry would mint a second one. */
+  hasEarlyDot: boolean;
   /** The parts received so far of a reply in several messages. */
   parts: PageAssembler<Uint8Array> | undefined;
   /** The lead has reported that the row is heavy (`protocol/coordinator-node/allowance.ts`). */
@@ -215,6 +217,7 @@ export class Operations implements OperationEnv {
       deadlineMs,
       sentMs,
       isRetry: kind === 'retry',
+      hasEarlyDot: false,
       knownAs,
       parts: undefined,
       isHeavy: false,
@@ -279,6 +282,15 @@ export class Operations implements OperationEnv {
     }
   }
 
+  onEarlyDot(from: FrameHeader, early: MessageOf<'earlyDot'>): void {
+    const sent = this.outstanding.get(early.id);
+    // A retry has the id of the first request, so the dot and the reply could come from different boots.
+    if (sent?.node !== from.name || sent.isRetry) return;
+    sent.hasEarlyDot = true;
+    if (early.siblingLeft !== undefined) sent.operation.onSiblingLeft?.();
+    sent.operation.onEarlyDot?.(this, sent.knownAs, { ...early, kind: 'leadReply' });
+  }
+
   onRefused(from: FrameHeader, { id, reason, monoMs }: MessageOf<'refused'>): void {
     const sent = this.outstanding.get(id);
     if (sent === undefined || sent.node !== from.name) return;
@@ -286,18 +298,19 @@ export class Operations implements OperationEnv {
     this.step.log('debug', 'request_refused', { reason, from: from.name });
     // Whatever the retry brings, the boot that was addressed may have executed the request before it stopped.
     if (reason === 'wrong_boot') sent.operation.markPossiblyDone(sent.knownAs);
+    const mayRetry = !sent.isRetry && !sent.hasEarlyDot;
     const isViewStale = reason === 'wrong_boot' || reason === 'expired';
     // The new boot may run an earlier release.
     const isUnderstood =
       sent.request.kind !== 'propose' || canLead(this.node(from.name).peer, sent.request.command);
-    if (isViewStale && isUnderstood && !sent.isRetry && this.nowMs < sent.deadlineMs) {
+    if (isViewStale && isUnderstood && mayRetry && this.nowMs < sent.deadlineMs) {
       // The coordinator had the node's clock or boot wrong, and the refusal carries the right ones (rule 15).
       if (this.node(from.name).clock.add(sent.sentMs, monoMs, this.nowMs))
         this.step.log('alarm', 'clock_jump', { node: from.name });
       this.send(sent.operation, sent.node, sent.request, sent.deadlineMs, 'retry', id, sent.knownAs);
       return;
     }
-    if (reason === 'wrong_epoch' && from.epoch < this.ring.topology.epoch && !sent.isRetry) {
+    if (reason === 'wrong_epoch' && from.epoch < this.ring.topology.epoch && mayRetry) {
       // Epochs also advance automatically, and this node is behind. Send it the topology, then the request
       // again.
       this.clusterState.sendTopology(from);

@@ -25,6 +25,8 @@ export interface Attempt {
    * replying.
    */
   possiblyDone: boolean;
+  /** The coordinator has used the lead's reply, or the early dot that precedes it. */
+  isDotTaken: boolean;
   failure: RequestFailure | undefined;
   /**
    * Dots that let a node report later what became of the write: the write's own, or those of the write that
@@ -41,6 +43,7 @@ export function newAttempt(node: string, requestId: number, sentMs: number): Att
     status: 'open',
     wasSilent: false,
     possiblyDone: false,
+    isDotTaken: false,
     failure: undefined,
     dots: [],
   };
@@ -62,8 +65,8 @@ export function mayBeLostOnBus({ status, failure }: Attempt): boolean {
 }
 
 /** Whether the attempt certainly had no effect: its lead refused it, or it never reached the lead. */
-export function hadNoEffect({ status, wasSilent, possiblyDone, failure }: Attempt): boolean {
-  return status === 'refused' && !wasSilent && !possiblyDone && failure !== 'internal';
+export function hadNoEffect({ status, wasSilent, possiblyDone, isDotTaken, failure }: Attempt): boolean {
+  return status === 'refused' && !wasSilent && !possiblyDone && !isDotTaken && failure !== 'internal';
 }
 
 /**

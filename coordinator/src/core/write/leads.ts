@@ -1,4 +1,3 @@
-import type { Dot } from '@circlet/shared/causality/dot.ts';
 import type { Outcome } from '../client.ts';
 import type { NodeView } from '../cluster/node-view.ts';
 import { pickFastest } from '../cluster/snitch.ts';
@@ -124,9 +123,8 @@ export class Leads {
     return status !== 'failed' && !this.attempts.some((each) => each.node === node && each.status !== 'past');
   }
 
-  onLed(attempt: Attempt, dots: readonly Dot[]): void {
+  onLed(attempt: Attempt): void {
     attempt.status = 'led';
-    attempt.dots = dots;
     this.replication.markAcked(attempt.node);
   }
 

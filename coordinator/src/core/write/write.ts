@@ -20,6 +20,8 @@ export type { WriteOperationResult, Written } from './contract.ts';
  *    waiting --> leading --leadReply--> replicating --W slots acked--> answered --all copies placed--> over
  *                   \--refused, unreachable or timed out--> leading through the next replica (same write id)
  *
+ * A lead with a slow disk sends its dot before its reply, and the other replicas then sync beside it (rule 57).
+ *
  * {@link Leads} finds a lead, {@link Replication} places the copies and the hints, and {@link OwnerWait} waits for
  * absent owners. A write is `waiting` only if its quorum needs members that are about to become usable.
  */
@@ -85,14 +87,27 @@ export class WriteOperation implements Operation {
   private onLeadReply(env: OperationEnv, requestId: number, reply: StateReply<'leadReply'>): void {
     const attempt = this.leads.attemptOf(requestId);
     if (attempt === undefined || this.isOver) return;
-    this.leads.onLed(attempt, this.minted.addReply(reply, env.ring.topology.epoch));
+    if (!attempt.isDotTaken) this.takeDot(env, attempt, reply);
+    this.leads.onLed(attempt);
+    this.evaluate(env);
+  }
+
+  onEarlyDot(env: OperationEnv, requestId: number, early: StateReply<'leadReply'>): void {
+    const attempt = this.leads.attemptOf(requestId);
+    if (attempt === undefined || this.phase !== 'leading' || env.nowMs > this.options.deadlineMs) return;
+    this.takeDot(env, attempt, early);
+    this.evaluate(env);
+  }
+
+  private takeDot(env: OperationEnv, attempt: Attempt, reply: StateReply<'leadReply'>): void {
+    attempt.dots = this.minted.addReply(reply, env.ring.topology.epoch);
+    attempt.isDotTaken = true;
     if (this.phase === 'leading') {
       this.minted.origin = this.leads.originOf(attempt, reply);
       this.replicate(env);
     } else {
       this.replication.sendDuplicateDot(env);
     }
-    this.evaluate(env);
   }
 
   /** 3. Send the new version to the other replicas, which merge it with what they have. */
@@ -185,8 +200,11 @@ export class WriteOperation implements Operation {
     if (!this.isOver) this.giveUpOn(env, (name) => name === node);
   }
 
-  onStuck(env: OperationEnv, _node: string, requestId: number): void {
+  onStuck(env: OperationEnv, node: string, requestId: number): void {
     if (this.phase === 'leading' && this.leads.passOverStuck(env, requestId)) this.lead(env);
+    // The reply that follows an early dot cannot be requested again, but a copy can.
+    else if (this.phase === 'replicating' && this.leads.attemptOf(requestId)?.isDotTaken === true)
+      this.replication.sendCopyInstead(env, node, 'unreachable');
   }
 
   /** A timeout is not a refusal: the node may have applied the write, and a late reply still counts. */

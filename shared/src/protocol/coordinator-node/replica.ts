@@ -33,6 +33,8 @@ import { withTail } from '../tail.ts';
  *     lead    mint a dot for this write, merge it, commit     -> leadReply  | refused
  *     merge   merge this state, commit                        -> mergeReply | refused
  *     read    return your state, as a digest or in full       -> readReply  | refused
+ *
+ * An `earlyDot` may precede a `leadReply`. It has the same fields, but acknowledges nothing (rule 57).
  */
 export const writeId = id(WRITE_ID_BYTES);
 export const digest = id(16);

@@ -9,9 +9,10 @@ import { CLUSTER, CLUSTER_MARK, type PodEnv } from './pod-env.ts';
  * Where a process dies in its next commit group:
  * - `beforeCommit`: nothing is stored.
  * - `afterCommit`: everything is stored, but nothing is sent.
+ * - `inSync`: the same, but on a slow disk only at the end of the sync, so that the early dots have been sent.
  * - `inCommit`: the power fails during the sync, and any subset of the sectors is written.
  */
-export type CrashPoint = 'beforeCommit' | 'afterCommit' | 'inCommit';
+export type CrashPoint = 'beforeCommit' | 'afterCommit' | 'inSync' | 'inCommit';
 
 /** Thrown to abort a commit group when its process crashes. */
 export class Crash extends Error {

@@ -179,7 +179,8 @@ export class StoragePod extends Pod {
           store.commit();
           if (mayDefer && blockedMs > 0) sync = this.block(process, blockedMs);
         }
-        if (crashPoint !== undefined) this.die();
+        const isDeferred = crashPoint === 'inSync' && sync !== undefined && syncMs !== undefined;
+        if (crashPoint !== undefined && !isDeferred) this.die();
         return sync;
       },
       rollback: () => this.store.rollback(),
@@ -208,6 +209,10 @@ export class StoragePod extends Pod {
     return {
       start: (done) =>
         this.env.time.after(syncMs, () => {
+          if (!process.isDead && this.crashPoint === 'inSync') {
+            this.crash();
+            return;
+          }
           if (!process.isDead) store.sync();
           process.run(() => done(undefined));
         }),

@@ -1,0 +1,41 @@
+import type { Mutant } from './mutant.ts';
+
+const WRITE = 'coordinator/src/core/write/write.ts';
+const killedBy = (title: string) => ({ file: 'simulator/src/scenarios/quorums/early-dots.test.ts', title });
+
+/** Bugs in how a lead's dot goes ahead of its sync. */
+export const EARLY_DOT_MUTANTS: readonly Mutant[] = [
+  {
+    name: 'early-dot-acknowledges',
+    breaks: 'rule 57: a lead counts towards W before its sync has ended',
+    file: WRITE,
+    from: 'this.takeDot(env, attempt, early);',
+    to: 'this.takeDot(env, attempt, early);\n    this.leads.onLed(attempt);',
+  },
+  {
+    name: 'early-dot-is-minted-again',
+    breaks: 'rule 57: a restarted lead mints a second dot for a single-attempt write',
+    file: 'coordinator/src/core/rpc/operations.ts',
+    from: 'sent.hasEarlyDot = true;',
+    to: 'sent.hasEarlyDot = false;',
+    killedBy: killedBy('a lead that restarts after its early dot gets a copy, and mints no second dot'),
+  },
+  {
+    name: 'early-dot-reports-stored-write',
+    breaks: 'rule 57: a lead reports a write as stored before its sync has ended',
+    file: 'shared/src/host/early-dot.ts',
+    from: "message.outcome === 'minted'",
+    to: "message.outcome !== 'closed'",
+    killedBy: killedBy('a lead sends no early dot for a write that it already holds'),
+  },
+  {
+    name: 'early-dot-awaits-lost-reply',
+    breaks: 'rule 57: a write waits for a reply that a NATS server has lost',
+    file: WRITE,
+    from: '?.isDotTaken === true',
+    to: '?.isDotTaken === false',
+    killedBy: killedBy(
+      'a write to all owners is not delayed for long if a NATS server loses the reply after the early dot',
+    ),
+  },
+];
