@@ -32,8 +32,8 @@ export const EARLY_DOT_MUTANTS: readonly Mutant[] = [
     name: 'early-dot-awaits-lost-reply',
     breaks: 'rule 57: a write waits for a reply that a NATS server has lost',
     file: WRITE,
-    from: '?.isDotTaken === true',
-    to: '?.isDotTaken === false',
+    from: '?.isDotTaken !== true',
+    to: '?.isDotTaken !== false',
     killedBy: killedBy(
       'a write to all owners is not delayed for long if a NATS server loses the reply after the early dot',
     ),

@@ -177,13 +177,13 @@ export class ListOperation implements Operation {
       env.preferences(vnode).owners.some((owner) => {
         const view = env.node(owner);
         const isUntried = this.tried.get(vnode)?.has(owner) !== true && !this.hedged.has(owner);
-        return isUntried && view.isUsable(env.nowMs);
+        return isUntried && view.isUsable(env.nowMs) && !view.readShare.isLagging(env.nowMs, view.heardMs);
       });
     if (![...vnodes].every(hasSpare)) {
       this.events.onStalled?.();
       return;
     }
-    this.replace(env, scan);
+    this.replace(env, scan, this.hedged);
     for (const vnode of vnodes) this.tried.get(vnode)?.delete(node);
   }
 
@@ -211,12 +211,12 @@ export class ListOperation implements Operation {
   }
 
   /** Adds one more owner for each of these vnodes. */
-  private cover(env: OperationEnv, vnodes: Iterable<number>): void {
+  private cover(env: OperationEnv, vnodes: Iterable<number>, avoided?: ReadonlySet<string>): void {
     const byNode = new Map<string, Set<number>>();
     const left = new Set(vnodes);
     for (const vnode of left) {
       for (const owner of env.preferences(vnode).owners) {
-        if (this.tried.get(vnode)?.has(owner) === true) continue;
+        if (this.tried.get(vnode)?.has(owner) === true || avoided?.has(owner) === true) continue;
         if (!env.node(owner).isUsable(env.nowMs)) {
           this.silent.set(owner, env.nowMs);
           continue;
@@ -251,9 +251,9 @@ export class ListOperation implements Operation {
   }
 
   /** Drops a scan. Other owners continue from the page's next key. */
-  private replace(env: OperationEnv, scan: OwnerScan): void {
+  private replace(env: OperationEnv, scan: OwnerScan, avoided?: ReadonlySet<string>): void {
     this.scans.splice(this.scans.indexOf(scan), 1);
-    this.cover(env, scan.vnodes);
+    this.cover(env, scan.vnodes, avoided);
   }
 
   /**

@@ -201,10 +201,12 @@ export class WriteOperation implements Operation {
   }
 
   onStuck(env: OperationEnv, node: string, requestId: number): void {
-    if (this.phase === 'leading' && this.leads.passOverStuck(env, requestId)) this.lead(env);
+    const { leads, phase } = this;
+    if (phase === 'leading' && leads.passOverStuck(env, requestId)) this.lead(env);
+    if (phase !== 'replicating' || leads.attemptOf(requestId)?.isDotTaken !== true) return;
     // The reply that follows an early dot cannot be requested again, but a copy can.
-    else if (this.phase === 'replicating' && this.leads.attemptOf(requestId)?.isDotTaken === true)
-      this.replication.sendCopyInstead(env, node, 'unreachable');
+    if (env.node(node).isHung) leads.passOverStuck(env, requestId);
+    else this.replication.sendCopyInstead(env, node, 'unreachable');
   }
 
   /** A timeout is not a refusal: the node may have applied the write, and a late reply still counts. */

@@ -5,7 +5,7 @@ import type { ListResponse } from '@circlet/coordinator/core/list/page.ts';
 import { prefixEnd } from '@circlet/shared/protocol/coordinator-node/listing.ts';
 import { expect, it } from 'vitest';
 import { SimulatedHttp } from '../simulated-http.ts';
-import { keyNamed, type Story } from '../story.ts';
+import { keyNamed, Story } from '../story.ts';
 import { inThreeZones, readsDuring } from '../zones/traffic.ts';
 
 const names = Array.from({ length: 300 }, (_, i) => `order-${String(i).padStart(3, '0')}`);
@@ -22,9 +22,9 @@ interface Page {
   tookMs?: number;
 }
 
-function request({ world, wallMs }: Story, limit: number): Page {
+function request({ world, wallMs }: Story, limit: number, r = 2): Page {
   const [page, sentMs, from]: [Page, number, Uint8Array] = [{}, world.nowMs, keyNamed('order-')];
-  world.list('p', { from, end: prefixEnd(from), limit, r: 2, atMs: wallMs, timeoutMs: 5_000 }, (response) =>
+  world.list('p', { from, end: prefixEnd(from), limit, r, atMs: wallMs, timeoutMs: 5_000 }, (response) =>
     Object.assign(page, { response, tookMs: world.nowMs - sentMs }),
   );
   return page;
@@ -62,6 +62,33 @@ it('a page returns to a slow owner if the one that took its place dies', () => {
   asked.release();
   world.run(1_500);
   expect(page.response).toMatchObject({ names: FIRST_20, missing: [] });
+});
+
+it.each(['n1', 'n2', 'n3'])(
+  'a hedge does not return to a frozen owner, although the last one, %s, is slow',
+  (slow) => {
+    const story = new Story({ seed: 1, storage: 3 });
+    const { world } = story;
+    world.tap({ from: slow, to: 'p' }, { delayMs: 30 });
+    world.run(5_000);
+    for (const node of world.storage) if (node !== slow) world.freeze(node);
+    const page = request(story, 20, 1);
+    world.run(200);
+    expect(page.response).toMatchObject({ names: [], missing: [] });
+  },
+);
+
+it('a hedge does not give up an owner that pauses for one that is frozen', () => {
+  const story = cluster(3);
+  const { world } = story;
+  world.freeze('n1');
+  hundredPages(story);
+  world.freeze('n2');
+  const page = request(story, 20);
+  world.run(30);
+  world.thaw('n2');
+  world.run(30);
+  expect(page.response).toMatchObject({ names: FIRST_20 });
 });
 
 it.each([

@@ -7,16 +7,30 @@ const ABSENCE_MS = 10_000;
 /** A volume stores 300 entries a second, so four nodes take 400 puts. */
 const commitMs = (_node: string, entries: number) => entries && 2 + (1_000 * entries) / 300;
 
-it.each([
-  [500, 'a saturated'],
-  [200, 'a half idle'],
-])('at %i puts a second, a node of %s cluster catches up within twice its absence', (perSecond) => {
+function afterAbsence(perSecond: number) {
   const options = { storage: 4, coordinators: 1, requestsMax: 2_000, commitMs, repair: DEFAULT_REPAIR };
   const story = new Story({ seed: 1, ...options });
   const load = new SteadyLoad(story, 'plain');
   load.run(perSecond, 3_000);
   story.world.crash('n1');
   load.run(perSecond, ABSENCE_MS);
+  return { story, load };
+}
+
+it('a lost pull is repeated while the pages of other holders wait', () => {
+  const { story, load } = afterAbsence(500);
+  story.world.tap({ kind: 'hintPull', to: 'n2', times: 1 }, 'drop');
+  const pages = story.world.tap({ kind: 'hintPage', from: 'n2' }, 'watch');
+  story.world.start('n1');
+  load.run(500, 7_000);
+  expect(pages.seen).toBeGreaterThan(0);
+});
+
+it.each([
+  [500, 'a saturated'],
+  [200, 'a half idle'],
+])('at %i puts a second, a node of %s cluster catches up within twice its absence', (perSecond) => {
+  const { story, load } = afterAbsence(perSecond);
   const missed = story.hints();
   expect(missed).toBeGreaterThan(1_000);
   story.world.start('n1');

@@ -12,10 +12,10 @@ afterEach(() => {
   for (const disk of disks.splice(0)) disk.remove();
 });
 
-function cluster() {
+function cluster(storage = 3) {
   const story = new Story({
     seed: 1,
-    storage: 3,
+    storage,
     syncMs: SYNC_MS,
     repair: REPAIR,
     disks: (id) => {
@@ -28,7 +28,8 @@ function cluster() {
   const { lead } = story.preferences(story.key);
   const others = story.owners.filter((name) => name !== lead);
   // A node's first write also stores a meta record, and so is synced at once.
-  story.written(story.put('p', 'first', { key: story.anotherKey(), w: 3 }));
+  // The coordinator needs the others to learn its latency.
+  for (let i = 0; i < 20; i++) story.written(story.put('p', 'warm', { key: story.anotherKey(), w: 3 }));
   story.settle();
   const early = world.tap({ kind: 'earlyDot' }, 'watch');
   const untilDotIsSent = () => expect(world.until(() => early.seen > 0, 1_000)).toBeDefined();
@@ -53,7 +54,7 @@ it.each([
 // @rule 57
 it('a lead does not count towards W until its sync has ended', () => {
   const { story, world, lead, others, untilDotIsSent } = cluster();
-  world.tap({ to: others[1], kind: 'merge' }, 'drop');
+  world.tap({ to: others[1]!, kind: 'merge' }, 'drop');
   const put = story.put('p', 'X', { sloppy: false });
   untilDotIsSent();
   world.run(SYNC_MS / 2);
@@ -118,9 +119,7 @@ it('a lead whose disk is full sends no early dot', () => {
 
 // @rule 57
 it('a write to all owners is not delayed for long if a NATS server loses the reply after the early dot', () => {
-  const { story, world, lead, untilDotIsSent, early } = cluster();
-  for (let i = 0; i < 20; i++) story.written(story.put('p', 'warm', { key: story.anotherKey(), w: 3 }));
-  early.frames.length = 0;
+  const { story, world, lead, untilDotIsSent } = cluster();
   const sentMs = world.nowMs;
   const put = story.put('p', 'X', { w: 3 });
   untilDotIsSent();
@@ -128,4 +127,15 @@ it('a write to all owners is not delayed for long if a NATS server loses the rep
   world.bus.failOver(lead, 100);
   story.written(put);
   expect(world.nowMs - sentMs).toBeLessThan(500);
+});
+
+// @rule 14, 57
+it('a fallback takes the place of a lead that hangs after its early dot', () => {
+  const { story, world, lead, untilDotIsSent } = cluster(5);
+  const sentMs = world.nowMs;
+  const put = story.put('p', 'X', { w: 3 });
+  untilDotIsSent();
+  world.freeze(lead);
+  story.written(put);
+  expect(world.nowMs - sentMs).toBeLessThan(600);
 });

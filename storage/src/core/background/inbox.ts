@@ -14,7 +14,11 @@ type OnEntries = (step: Step, entries: readonly WireStatePart[], isLast: boolean
 export class Inbox {
   private readonly runner: Pick<Runner, 'repeat'>;
   private readonly job: JobName;
-  private readonly messages: { entries: readonly WireStatePart[]; readonly onEntries: OnEntries }[] = [];
+  private readonly messages: {
+    entries: readonly WireStatePart[];
+    readonly onEntries: OnEntries;
+    readonly from: string;
+  }[] = [];
   private bytes = 0;
 
   constructor(runner: Pick<Runner, 'repeat'>, job: JobName) {
@@ -27,13 +31,13 @@ export class Inbox {
     return this.bytes > BYTES_MAX || this.messages.length >= MESSAGES_MAX;
   }
 
-  get isEmpty(): boolean {
-    return this.messages.length === 0;
+  hasFrom(peer: string): boolean {
+    return this.messages.some(({ from }) => from === peer);
   }
 
-  add(step: Step, entries: readonly WireStatePart[], onEntries: OnEntries): void {
+  add(step: Step, entries: readonly WireStatePart[], onEntries: OnEntries, from = ''): void {
     for (const entry of entries) this.bytes += partBytes(entry);
-    this.messages.push({ entries, onEntries });
+    this.messages.push({ entries, onEntries, from });
     this.runner.repeat(step, this.job, (later, size) => this.take(later, size));
   }
 

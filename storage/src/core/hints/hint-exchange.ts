@@ -95,7 +95,7 @@ export class HintExchange {
           if (message.keys > 0) step.effects.push(toPeer(from, { kind: 'hintRefused', why: 'full' }));
           return;
         }
-        if (!this.inbox.isEmpty) this.pulls.extend(from, step.now.monoMs);
+        if (this.inbox.hasFrom(from)) this.pulls.extend(from, step.now.monoMs);
         const pull = this.pulls.onOffer(from, message.keys, step.now.monoMs);
         if (pull !== undefined) step.effects.push(toPeer(from, { kind: 'hintPull', ...pull }));
         return;
@@ -108,8 +108,12 @@ export class HintExchange {
         return;
       case 'hintPage':
         if (!this.pulls.expects(from, message)) return;
-        this.inbox.add(step, message.entries, (later, entries, isLast) =>
-          this.onPage(later, from, { ...message, entries, more: message.more || !isLast }),
+        this.inbox.add(
+          step,
+          message.entries,
+          (later, entries, isLast) =>
+            this.onPage(later, from, { ...message, entries, more: message.more || !isLast }),
+          from,
         );
         return;
       case 'hintAck':

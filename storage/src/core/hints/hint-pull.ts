@@ -46,7 +46,7 @@ export class HintPulls {
     return this.request(holder, NO_KEY, { parts: new Map(), timeout }, nowMs);
   }
 
-  /** Restarts the timeout of a pull whose page may be waiting here. A new pull would discard that page, and queue behind the same ones. */
+  /** Restarts the timeout of a pull whose page waits here. A new pull would discard that page, and queue behind the same others. */
   extend(holder: string, nowMs: number): void {
     const running = this.pulls.get(holder);
     if (running !== undefined) this.pulls.set(holder, { ...running, lastActiveMs: nowMs });
