@@ -14,6 +14,7 @@ const PRESETS: Readonly<Record<string, () => Promise<{ readonly preset: Command 
   churn: () => import('./churn.ts'),
   client: () => import('./client.ts'),
   gap: () => import('./peers/gap.ts'),
+  idle: () => import('./idle.ts'),
   import: () => import('./import.ts'),
   listing: () => import('./listing.ts'),
   locks: () => import('./locks/main.ts'),

@@ -22,6 +22,7 @@ const TINY: Readonly<Record<string, string>> = {
   'bench:nodes': '--nodes 6 --keys 100 --rate 50 --seconds 1 --rounds 1',
   'bench:overload': '--seconds 1 --uncapped get-256',
   'bench:scale': '--small 100 --large 1000 --operations 300 --new-keys 200 --rounds 1',
+  'bench:idle': '--seconds 1 --operations 200 --rounds 1',
   'bench:slow-disk': '--seconds 1 --rounds 1',
   'bench:start-cluster': '',
   'bench:startup': '--rounds 1',

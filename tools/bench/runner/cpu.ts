@@ -35,9 +35,11 @@ export function childrenCpuUs(): number {
 }
 
 /** Returns the peak resident memory of the process. */
-export function peakMiB(pid: number): number {
-  const status = readFileSync(`/proc/${pid}/status`, 'utf8');
-  return Number(/^VmHWM:\s+(\d+)/m.exec(status)?.[1]) / 1024;
+export const peakMiB = (pid: number): number => statusMiB(pid, /^VmHWM:\s+(\d+)/m);
+export const residentMiB = (pid: number): number => statusMiB(pid, /^VmRSS:\s+(\d+)/m);
+
+function statusMiB(pid: number, field: RegExp): number {
+  return Number(field.exec(readFileSync(`/proc/${pid}/status`, 'utf8'))?.[1]) / 1024;
 }
 
 /** Returns the number of cache flushes that the machine's disks have completed. */
