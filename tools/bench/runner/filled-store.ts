@@ -86,8 +86,8 @@ function copyRows(fromDataDir: string, toDataDir: string): void {
     database.exec('PRAGMA main.journal_mode = MEMORY');
     for (const table of ['rows', 'names'])
       database.exec(`DELETE FROM main.${table}; INSERT INTO main.${table} SELECT * FROM source.${table}`);
-    // As in `fillStore`, the saved Merkle trees lack these rows.
-    database.exec("DELETE FROM main.meta WHERE name = 'trees'");
+    // As in `fillStore`, the saved Merkle trees lack these rows. A node takes a missing record for damage.
+    database.exec("REPLACE INTO main.meta (name, value) SELECT name, value FROM source.meta WHERE name = 'trees'");
   } finally {
     database.close();
   }
