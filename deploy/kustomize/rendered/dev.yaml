@@ -388,7 +388,7 @@ spec:
             name: circlet-defaults-t2bt2chdkh
         - configMapRef:
             name: circlet-fc64ggd62m
-        image: circlet-coordinator:0.3.0
+        image: circlet-coordinator:0.4.0
         lifecycle:
           preStop:
             sleep:
@@ -740,7 +740,7 @@ spec:
             name: circlet-defaults-t2bt2chdkh
         - configMapRef:
             name: circlet-fc64ggd62m
-        image: circlet-storage:0.3.0
+        image: circlet-storage:0.4.0
         lifecycle:
           preStop:
             exec:

@@ -87,7 +87,9 @@ function copyRows(fromDataDir: string, toDataDir: string): void {
     for (const table of ['rows', 'names'])
       database.exec(`DELETE FROM main.${table}; INSERT INTO main.${table} SELECT * FROM source.${table}`);
     // As in `fillStore`, the saved Merkle trees lack these rows. A node takes a missing record for damage.
-    database.exec("REPLACE INTO main.meta (name, value) SELECT name, value FROM source.meta WHERE name = 'trees'");
+    database.exec(
+      "REPLACE INTO main.meta (name, value) SELECT name, value FROM source.meta WHERE name = 'trees'",
+    );
   } finally {
     database.close();
   }
