@@ -120,7 +120,7 @@ export class ListOperation implements Operation {
 
   onFailure(env: OperationEnv, node: string, requestId: number, why: RequestFailure): void {
     const scan = this.scans.find(({ pending }) => pending?.id === requestId);
-    if (scan === undefined) return;
+    if (scan === undefined || this.endIfLate(env)) return;
     if (why === 'unreachable') this.silent.set(node, env.nowMs);
     this.replace(env, scan);
     this.advance(env);
@@ -136,14 +136,7 @@ export class ListOperation implements Operation {
   }
 
   onTimer(env: OperationEnv): void {
-    if (this.isOver) return;
-    const hasAdvanced = this.order.compare(this.nextKey, this.order.first) > 0;
-    if (env.nowMs >= (hasAdvanced ? this.halfTimeMs : this.deadlineMs)) {
-      // The page is complete up to this key, and the next page continues from it.
-      this.forgetMissing();
-      this.end(env, this.nextKey);
-      return;
-    }
+    if (this.endIfLate(env)) return;
     if (this.neededOwners(env).some((name) => this.isBack(env, name))) {
       this.restart(env);
       return;
@@ -159,6 +152,21 @@ export class ListOperation implements Operation {
     for (const scan of this.scans.filter((each) => env.nowMs >= this.hedgeTimeMs(env, each)))
       this.hedge(env, scan);
     this.advance(env);
+  }
+
+  /** Returns whether the page is over. An owner that fails after this time says nothing about its vnodes. */
+  private endIfLate(env: OperationEnv): boolean {
+    if (!this.isOver && env.nowMs >= this.endMs) {
+      // The page is complete up to this key, and the next page continues from it.
+      this.forgetMissing();
+      this.end(env, this.nextKey);
+    }
+    return this.isOver;
+  }
+
+  private get endMs(): number {
+    const hasAdvanced = this.order.compare(this.nextKey, this.order.first) > 0;
+    return hasAdvanced ? this.halfTimeMs : this.deadlineMs;
   }
 
   /** A node that still sends other replies is only busy, and a hedge would add to the load. */
@@ -298,7 +306,7 @@ export class ListOperation implements Operation {
   }
 
   private setTimer(env: OperationEnv): void {
-    let atMs = Math.min(this.deadlineMs, env.nowMs + this.nodeTimeoutMs);
+    let atMs = Math.min(this.endMs, env.nowMs + this.nodeTimeoutMs);
     for (const scan of this.scans) {
       const { pending, nextRequestMs } = scan;
       if (pending !== undefined)

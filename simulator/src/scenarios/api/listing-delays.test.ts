@@ -101,6 +101,25 @@ it.each([
   expect(hundredPages(story, limit).filter(({ response }) => response?.kind !== 'listed')).toEqual([]);
 });
 
+it.each([170, 450])(
+  'a page that has waited for dead owners ends early if the others take %i ms',
+  (delayMs) => {
+    const story = cluster(
+      5,
+      'V',
+      Array.from({ length: 1_000 }, (_, i) => `order-${1_000 + i}`),
+    );
+    const { world } = story;
+    for (const owner of [story.A, story.B]) world.crash(owner);
+    const page = request(story, 1_000);
+    world.run(1_000);
+    // The listing has a tenth of its timeout left when it goes on without them.
+    world.tap({ kind: 'browse' }, { delayMs });
+    world.run(3_950);
+    expect(page.response).toMatchObject({ unlisted: [], next: expect.any(Uint8Array) });
+  },
+);
+
 it('a small page does not wait for large ones', () => {
   const story = cluster(3);
   const large = Array.from({ length: 64 }, () => request(story, 10_000));
