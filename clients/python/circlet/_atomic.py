@@ -25,7 +25,7 @@ from ._keys import (
 from ._lease import Lock, lock_path
 from ._lock import Mutex
 from ._patch import Operation, Patched, increment_of
-from ._values import META, Entry, V, expiry_of, labels_of, revision_of, ttl_of
+from ._values import META, Entry, V, labels_of, revision_of, ttl_of
 
 
 class AsyncAtomic(_Keys[V]):
@@ -187,7 +187,7 @@ class AsyncAtomic(_Keys[V]):
             ttl_of(response),
             response.json().get("counter"),
             revision=revision_of(response.headers.get("circlet-revision")),
-            expires_at=expiry_of(response.headers.get("circlet-expires")),
+            _expires=response.headers.get("circlet-expires"),
         )
 
     def lock(

@@ -4,7 +4,7 @@ from dataclasses import dataclass, field
 from datetime import datetime
 from typing import Any, Literal, NotRequired, TypedDict, cast
 
-from ._values import Revision
+from ._values import Revision, expiry_of
 
 
 class _At(TypedDict):
@@ -48,4 +48,8 @@ class Patched:
     counter: int | None
     """The result of the first increment."""
     revision: Revision | None = field(default=None, compare=False, kw_only=True)
-    expires_at: datetime | None = field(default=None, compare=False, kw_only=True)
+    _expires: str | None = field(default=None, compare=False, repr=False, kw_only=True)
+
+    @property
+    def expires_at(self) -> datetime | None:
+        return expiry_of(self._expires)

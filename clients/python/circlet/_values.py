@@ -49,7 +49,12 @@ class Entry(Generic[V]):
     _headers: dict[str, str] = field(repr=False)
     """The content type and metadata, which an update keeps."""
     revision: Revision | None = field(default=None, compare=False, kw_only=True)
-    expires_at: datetime | None = field(default=None, compare=False, kw_only=True)
+    _expires: str | None = field(default=None, compare=False, repr=False, kw_only=True)
+    """A datetime here would keep `json.dumps` from taking the result of `dataclasses.asdict`."""
+
+    @property
+    def expires_at(self) -> datetime | None:
+        return expiry_of(self._expires)
 
     @property
     def content_type(self) -> str:
@@ -177,5 +182,5 @@ class Values:
             None if None in ttls else max(ttls),
             headers,
             revision=revision_of(state.get("revision")),
-            expires_at=None if None in expiries else expiry_of(max(expiries)),
+            _expires=None if None in expiries else max(expiries),
         )

@@ -1,6 +1,8 @@
 """The calls that the scenarios of all clients leave out. It needs a cluster at CIRCLET_URL."""
 
 import asyncio
+import dataclasses
+import json
 import pickle
 import unittest
 import uuid
@@ -50,6 +52,14 @@ class Calls(WithBucket):
             self.assertIsNone(self.keys.put_if("k", stale, 3))
         self.assertTrue(self.keys.put_if("k", second.etag, 4))
         self.assertEqual(self.keys.get("k"), 4)
+
+    def test_the_fields_of_a_value_that_expires_are_json(self) -> None:
+        patched = self.keys.patch("k", [{"op": "increment", "by": 1}], ttl=600)
+        entry = self.keys.get_entry("k")
+        assert entry
+        self.assertEqual(patched.expires_at, entry.expires_at)
+        for result in (patched, entry, next(iter(self.keys.watch("k")))):
+            self.assertIsInstance(json.loads(json.dumps(dataclasses.asdict(result))), dict)
 
     def test_a_string_that_is_not_one_etag_is_no_condition(self) -> None:
         entry = self.keys.put_if("k", None, "old")
