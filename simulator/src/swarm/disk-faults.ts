@@ -1,7 +1,9 @@
-import type { Member } from '@circlet/shared/ring/topology.ts';
+import { type Member, Ring } from '@circlet/shared/ring/topology.ts';
 import type { Message } from '@circlet/shared/protocol/message.ts';
 import type { FullKey } from '@circlet/shared/ring/key.ts';
 import { locate } from '@circlet/storage/core/hints/hint-ledger.ts';
+import { readVote } from '@circlet/storage/core/paxos/acceptor.ts';
+import { Voters } from '@circlet/storage/core/paxos/voters.ts';
 import { RestoredRows } from '@circlet/storage/core/refill/restored-rows.ts';
 import { isAuthoritative } from '../checks/atomic/voters.ts';
 import type { ReplicaWatch } from '../checks/replica-watch.ts';
@@ -20,6 +22,8 @@ export type DiskStep = StepOf<'wipe' | 'restore' | 'flipRow' | 'flipLog'>;
 export class DiskFaults {
   /** Pods whose disk was wiped or abandoned. Each rejoins with an empty disk and is refilled. */
   readonly wiped = new Set<string>();
+  /** The members that an operator has asked to remove or replace as dead. */
+  readonly givenUp = new Set<string>();
   readonly rollbacks: Rollbacks;
   /** Whether a row was corrupted. Its replacement is not authoritative for a while. */
   hasCorruptRow = false;
@@ -71,7 +75,17 @@ export class DiskFaults {
    * fault of the product.
    */
   get canLoseOne(): boolean {
-    return this.staying >= MEMBERS_MIN && this.areComplete;
+    return this.staying >= MEMBERS_MIN && this.areComplete && this.hasVoteToSpare;
+  }
+
+  /** A member does not vote for its own removal, so while that vote is open, it counts as lost already. */
+  private get hasVoteToSpare(): boolean {
+    const { newest } = this.watch.topologies;
+    if (newest === undefined) return true;
+    const { names, majority, instance } = new Voters(new Ring(newest.topology, this.world.clusterKey));
+    const isOpen = names.some((name) => readVote(this.world.store(name), instance).promised !== undefined);
+    const left = names.filter((name) => !this.givenUp.has(name)).length;
+    return !isOpen || left === names.length || left > majority;
   }
 
   /**

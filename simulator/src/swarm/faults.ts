@@ -346,6 +346,8 @@ export class Faults {
     const { pod, verb, names, weight } = step;
     const request = { verb, names, weight };
     const commit = (digest: string, tries: number) => {
+      const dead = verb === 'remove' ? names : names.slice(0, Number(verb === 'replace'));
+      for (const name of dead) this.disks.givenUp.add(name);
       world.operator.sendChange(pod, { ...request, commits: digest }, ({ status }) => {
         if (status === 'chosen') this.count(step);
         if (status === 'proposed' && tries > 0) world.time.after(500, () => commit(digest, tries - 1));

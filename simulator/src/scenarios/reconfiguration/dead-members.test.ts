@@ -146,3 +146,29 @@ describe('a joining node that dies while it is filled', () => {
     expect(failedWrites(story, true, w)).toBe(0);
   });
 });
+
+// @rule 11
+it('a member whose removal is undecided keeps its disk and serves, if another disk is lost meanwhile', () => {
+  const story = storyWith(4);
+  const { world, A, B, C } = story;
+  story.written(story.put('p', 'V', { w: 3 }));
+  world.crash(A);
+  world.run(20_000);
+  const interrupted = world.tap({ to: [B, C], kind: 'epochAccept' }, 'drop');
+  const removal = { verb: 'remove', names: [A], weight: 0 } as const;
+  world.operator.sendChange(story.D, { ...removal, commits: undefined }, ({ digest }) =>
+    world.operator.sendChange(story.D, { ...removal, commits: digest }, () => undefined),
+  );
+  expect(world.until(() => interrupted.seen > 0, 5_000)).toBeDefined();
+  world.crash(B);
+  world.wipe(B);
+  interrupted.stop();
+  interrupted.replay();
+  world.run(3_000);
+  for (const node of [A, B]) world.start(node);
+  world.run(60_000);
+  expect(world.newest?.epoch).toBe(1);
+  const { values, context } = story.found(story.get('p'));
+  expect(values).toEqual(['V']);
+  story.written(story.put('p', 'W', { context }));
+});
