@@ -140,7 +140,10 @@ class FakeCoordinator {
     this.send({ kind: 'lead', ...leadOf(copyOf(n), undefined, { id, deadlineMs }) });
     await signal;
     await this.handshake();
-    return this.received.some(({ message }) => 'id' in message && message.id === id);
+    // An early dot acknowledges nothing (rule 57).
+    return this.received.some(
+      ({ message }) => message.kind !== 'earlyDot' && 'id' in message && message.id === id,
+    );
   }
 
   private clockMs: number | undefined;
@@ -289,13 +292,15 @@ describe('a storage node whose files are gone', () => {
   const removeAll = (dataDir: string) => rmSync(dataDir, { recursive: true });
   let pods = 0;
 
-  /** Leaves one write in the WAL. The engine's timer fires only when a test advances it. */
+  /** Leaves one write in the WAL. The engine's timer is fake. */
   async function podWithOneWrite() {
     vi.useFakeTimers({ toFake: ['setInterval', 'clearInterval'] });
     const dataDir = join(directory, `gone-${pods++}`);
     const node = await startPod(dataDir);
     await node.coordinator.handshake();
     expect(await node.coordinator.lead(1)).toMatchObject({ outcome: 'minted' });
+    // Polling advances the fake timers too, so start it a whole interval before the next check of the files.
+    vi.advanceTimersToNextTimer();
     return { node, dataDir };
   }
 

@@ -151,7 +151,7 @@ describe('a listing', () => {
     expect({ frames, crossings }).toEqual({ frames: 8, crossings: 4 });
   });
 
-  it('waits for its turn while sixteen others run, and is refused after half of its timeout', () => {
+  it('waits for its turn while sixteen others run or 256 have stalled, and is refused after half of its timeout', () => {
     const { world, wallMs } = inThreeZones(3, { vnodes: 16 });
     const outcomes: string[] = [];
     const list = (timeoutMs: number) =>
@@ -160,13 +160,17 @@ describe('a listing', () => {
         { from: keyNamed('a'), end: keyNamed('z'), limit: 10, r: 2, atMs: wallMs, timeoutMs },
         (response) => outcomes.push(response.kind === 'listed' ? response.kind : response.why),
       );
-    world.bus.freeze();
-    for (let i = 0; i < 32; i++) list(20_000);
+    const held = world.tap({ kind: 'browse' }, 'hold');
+    for (let i = 0; i < 256; i++) list(20_000);
+    world.run(5);
+    // Each asks two owners.
+    expect(held.frames.flatMap(({ messages }) => messages)).toHaveLength(2 * 16);
+    world.run(1_000);
     list(400);
     world.run(500);
     expect(outcomes).toEqual(['overloaded']);
-    world.bus.thaw();
+    held.release();
     world.run(1_000);
-    expect(outcomes.slice(1)).toEqual(Array.from({ length: 32 }, () => 'listed'));
+    expect(outcomes.slice(1)).toEqual(Array.from({ length: 256 }, () => 'listed'));
   });
 });
