@@ -93,7 +93,9 @@ class FakeCoordinator {
     transport.listen({
       frame: (bytes) => {
         const { header, messages } = decodeFrame(bytes);
-        this.received.push(...messages.map((message) => ({ header, message })));
+        // An early dot is no response (rule 57).
+        for (const message of messages)
+          if (message.kind !== 'earlyDot') this.received.push({ header, message });
       },
       undelivered: () => undefined,
       connected: () => undefined,
@@ -140,10 +142,7 @@ class FakeCoordinator {
     this.send({ kind: 'lead', ...leadOf(copyOf(n), undefined, { id, deadlineMs }) });
     await signal;
     await this.handshake();
-    // An early dot acknowledges nothing (rule 57).
-    return this.received.some(
-      ({ message }) => message.kind !== 'earlyDot' && 'id' in message && message.id === id,
-    );
+    return this.received.some(({ message }) => 'id' in message && message.id === id);
   }
 
   private clockMs: number | undefined;

@@ -26,7 +26,10 @@ export const BACKUP_MUTANTS: readonly Mutant[] = [
     file: 'storage/src/backup/read-backup.ts',
     from: 'backup.generation ?? (await generationInRows(backup))',
     to: 'backup.generation',
-    killedBy: MODEL,
+    killedBy: {
+      file: 'storage/src/backup/backup.integration.test.ts',
+      title: 'a backup whose manifest names no generation belongs to that of its rows',
+    },
   },
   {
     name: 'folders-are-shared',

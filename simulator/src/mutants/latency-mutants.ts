@@ -67,7 +67,7 @@ export const LATENCY_MUTANTS: readonly Mutant[] = [
     to: 'if (now.monoMs < 0) this.refuseOverdue(now);',
     killedBy: {
       file: 'simulator/src/scenarios/quorums/slow-volumes.long.test.ts',
-      title: 'plain writes that overload volumes of 300 IOPS succeed or get 429, and no node is suspected',
+      title: 'a slow third replica refuses copies as busy, before they expire in its queue',
     },
   },
 ];

@@ -246,6 +246,16 @@ describe('restoring a backup', () => {
     await expect(restore(path)).rejects.toThrow('is not a complete backup');
   });
 
+  // @rule 40
+  it('a backup whose manifest names no generation belongs to that of its rows', async () => {
+    store.begin();
+    store.writeMeta('topology', encodeTopology(inEpoch(7)));
+    store.commit();
+    const { path, manifest } = await makeBackup();
+    writeFileSync(join(path, MANIFEST_FILE), JSON.stringify({ ...manifest, founding: undefined }));
+    expect(await findBackup(path)).toMatchObject({ parts: [{ generation: GENERATION }] });
+  });
+
   it('a backup of a later format or with an invalid manifest is refused', async () => {
     const { path, manifest } = await makeBackup();
     const writeManifest = (content: unknown) =>

@@ -51,3 +51,14 @@ it.each<[WriteKind, string, number[], number, number]>([
     expect(repeated).toBeLessThan(0.02 * written);
   },
 );
+
+it('a slow third replica refuses copies as busy, before they expire in its queue', () => {
+  const commitMs = (node: string, entries: number) => (node === 'n3' ? (1000 * entries) / 300 : 0);
+  const story = new Story({ seed: 1, storage: 3, coordinators: 1, requestsMax: 2_000, commitMs });
+  const refusals = story.world.tap({ from: 'n3', kind: 'refused' }, 'watch');
+  new SteadyLoad(story, 'plain').run(1_000, 10_000);
+  const reasons = refusals.frames.flatMap(({ messages }) =>
+    messages.flatMap((each) => (each.kind === 'refused' ? each.reason : [])),
+  );
+  expect(new Set(reasons)).toEqual(new Set(['busy']));
+});
