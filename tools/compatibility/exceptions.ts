@@ -24,7 +24,7 @@ const SCRIPTED_LOCKS = [
 
 const BACKUP_ADVICE: Exception = {
   title: 'backup prints the detail of a refusal',
-  runs: ['clients'],
+  runs: ['clients', 'servers'],
   why: 'The text for people advises only options that `circlet dev` lacks. The problem code is unchanged.',
 };
 
@@ -62,6 +62,11 @@ export const EXCEPTIONS: Readonly<Record<string, readonly Exception[]>> = {
   [RELEASE.v020]: OF_V020,
   [RELEASE.v030]: [
     BACKUP_ADVICE,
+    {
+      title: '--help lists the common options and the exit codes',
+      runs: ['clients'],
+      why: 'The text for exit code 7 lacks the conditions of transactions. Every code keeps its meaning.',
+    },
     {
       title: 'circlet dev refuses two data directories',
       runs: ['clients'],
