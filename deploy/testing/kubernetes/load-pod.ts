@@ -142,7 +142,8 @@ const ROUTES: Readonly<Record<string, () => Promise<unknown>>> = {
   '/count': async () =>
     (await countListed('/v1/kv/load')) +
     (await countListed('/v1/kv/ballast')) +
-    // Earlier scenarios leave the manual's example behind.
+    // Earlier scenarios leave the manual's examples behind.
+    (await countListed('/v1/kv/greetings')) +
     (await countListed('/v1/kv/users')) +
     (await countListed('/v1/atomic/load')),
   '/puts': () => repeat('PUT', LARGE_VALUE),
