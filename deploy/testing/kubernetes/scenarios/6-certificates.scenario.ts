@@ -54,7 +54,7 @@ it('coordinators and NATS serve renewed certificates without a restart', async (
   const servers = before.map(({ name }) => name).filter((name) => /^(nats|coordinator)-/.test(name));
   const earlier = await Promise.all(servers.map(serialFor));
   await expectNoFailureDuring(async () => {
-    await manual('kubernetes renew');
+    await manual('kubernetes renew my-cluster');
     for (const name of servers) {
       expect(earlier).not.toContain(await serialFor(name));
       await expect.poll(() => servedBy(name), { interval: 3000 }).toBe(await serialFor(name));
