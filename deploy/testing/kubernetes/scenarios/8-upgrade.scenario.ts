@@ -35,6 +35,8 @@ async function applyPrevious(): Promise<void> {
 
 it(`a cluster upgrades from ${PREVIOUS_RELEASE}, and rolls back with the old manifests`, async () => {
   await sh((await startOver()).init);
+  // The previous release has this component under another name.
+  await sh("sed -i 's,components/autoscaler$,components/coordinator-hpa,' my-cluster/kustomization.yaml");
   usePreviousManifests();
   await applyPrevious();
 
