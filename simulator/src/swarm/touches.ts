@@ -6,6 +6,7 @@ import { decodeState } from '@circlet/shared/causality/state-codec.ts';
 import { equalBytes } from '@circlet/shared/codec/bytes.ts';
 import { TTL_SECONDS_MAX } from '@circlet/shared/protocol/limits.ts';
 import type { Message } from '@circlet/shared/protocol/message.ts';
+import type { Ring } from '@circlet/shared/ring/topology.ts';
 import type { WriteRecord } from '../checks/key-ledger.ts';
 import { countsOf } from '../checks/resizes.ts';
 import type { ClientCall } from '../world/call.ts';
@@ -25,6 +26,8 @@ interface Touch {
   tookMs: number;
   /** When it was acknowledged, if majorities of the owners served it. */
   settledMs: number;
+  /** When its client got a response, whether or not it succeeded. */
+  endedMs: number;
   /** The values that it has reached, or may have. */
   readonly values: Set<WriteRecord>;
 }
@@ -65,10 +68,12 @@ export class Touches {
       sentMs: story.world.nowMs,
       tookMs: 0,
       settledMs: Number.POSITIVE_INFINITY,
+      endedMs: Number.POSITIVE_INFINITY,
       values: new Set(),
     };
     this.touches.push(touch);
     const via = this.calls.coordinator(step, 0);
+    const roundBefore = story.world.isRunning(via) ? lastRoundOf(story.world.coordinator(via).ring) : 0;
     const claims = this.checks.claimsFor(operation, undefined);
     const options = this.calls.optionsFor(operation);
     this.calls.narrate(
@@ -78,10 +83,11 @@ export class Touches {
     const send = (onResponse: (call: ClientCall) => void) =>
       story.touch(via, ttlSeconds, { ...options, onResponse });
     this.calls.sendAndWait(operation, via, send, (call) => {
+      touch.endedMs = story.world.nowMs;
       if (call.response?.kind === 'read') {
         this.tally.countSuccess(step);
         this.checks.checkRead(key, call.response.read, claims, touch.name);
-        this.onAcknowledged(touch, call, call.response.read);
+        this.onAcknowledged(touch, call, call.response.read, lastRoundOf(call.ring) > roundBefore);
       }
       operation.ended();
     });
@@ -105,17 +111,32 @@ export class Touches {
     }
   }
 
-  private onAcknowledged(touch: Touch, call: ClientCall, { state, atMs }: ReadResult): void {
+  private onAcknowledged(
+    touch: Touch,
+    call: ClientCall,
+    { state, atMs }: ReadResult,
+    metRound: boolean,
+  ): void {
     const { key, name } = touch;
     touch.tookMs = call.request.quorum.timeoutMs;
     if (this.isStrict(call, 'r') && this.isStrict(call, 'w'))
       touch.settledMs = this.options.story.world.nowMs;
     for (const sibling of liveSiblings(asOf(state, atMs))) {
       const record = key.ledger.find(sibling.writeId);
+      const isTouched = hasExpiryOf(touch, sibling);
+      // After a reap round the touch reads again, and must not undo what has happened since its first read.
+      if (!isTouched && metRound && this.changedDuring(touch, sibling, record)) continue;
       if (record !== undefined) touch.values.add(record);
-      if (!hasExpiryOf(touch, sibling))
-        this.options.blame('I1', `${key.name}: ${name} left a value untouched`);
+      if (!isTouched) this.options.blame('I1', `${key.name}: ${name} left a value untouched`);
     }
+  }
+
+  /** Whether the value has its expiry from a put or another touch that may have taken effect after this one. */
+  private changedDuring(touch: Touch, sibling: Sibling, record: WriteRecord | undefined): boolean {
+    if (record !== undefined && (record.outcome !== 'ok' || record.okMs >= touch.sentMs)) return true;
+    return this.touches.some(
+      (other) => other.key === touch.key && other.endedMs >= touch.sentMs && hasExpiryOf(other, sibling),
+    );
   }
 
   private isStrict({ request: { quorum }, ring }: ClientCall, size: 'r' | 'w'): boolean {
@@ -147,4 +168,10 @@ export class Touches {
 function hasExpiryOf({ expiresAtMs, tookMs }: Touch, sibling: Sibling): boolean {
   const endMs = expiryOf(sibling) ?? Number.POSITIVE_INFINITY;
   return endMs >= expiresAtMs && endMs <= Math.max(expiresAtMs + tookMs + TOLERANCE_MS, sibling.writtenAtMs);
+}
+
+/** Returns the epoch with which the latest reap round began, or 0. */
+function lastRoundOf(ring: Ring | undefined): number {
+  const { epoch = 0, reaping, reaped } = ring?.topology ?? {};
+  return reaping === undefined ? Math.max(0, ...(reaped?.epochs ?? [])) : epoch;
 }
