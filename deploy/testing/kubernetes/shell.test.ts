@@ -11,7 +11,7 @@ const calls = globSync('{.,scenarios}/*.ts', { cwd: import.meta.dirname, exclude
 );
 
 // The scenarios take an hour, so an edit of the manual would otherwise break them unnoticed.
-it('the manual has one block for each that a scenario on Kubernetes names', () => {
+it('each text by which a scenario on Kubernetes names a block of the manual matches exactly one', () => {
   expect(calls.length).toBeGreaterThan(30);
   for (const [, part, page] of calls) expect.soft(() => commands(part!, {}, page)).not.toThrow();
 });

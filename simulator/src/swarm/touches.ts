@@ -172,6 +172,6 @@ function hasExpiryOf({ expiresAtMs, tookMs }: Touch, sibling: Sibling): boolean 
 
 /** Returns the epoch with which the latest reap round began, or 0. */
 function lastRoundOf(ring: Ring | undefined): number {
-  const { epoch = 0, reaping, reaped } = ring?.topology ?? {};
-  return reaping === undefined ? Math.max(0, ...(reaped?.epochs ?? [])) : epoch;
+  if (ring === undefined) return 0;
+  return ring.topology.reaping === undefined ? ring.lastReapEpoch : ring.topology.epoch;
 }

@@ -83,6 +83,7 @@ it('a write that its lead loses is acknowledged by the others, and survives the 
 it('a lead that restarts after its early dot gets a copy, and mints no second dot', () => {
   const { story, world, lead, others, untilDotIsSent } = cluster();
   const requests = world.tap({ kind: 'lead', times: 1 }, 'watch');
+  // Repair must not bring the lead its copy before the coordinator does.
   world.tap({ to: lead, kind: 'rowsResponse' }, 'drop');
   const put = story.put('p', 'X', { w: 3, timeoutMs: 40_000 });
   untilDotIsSent();
