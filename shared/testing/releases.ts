@@ -3,6 +3,7 @@ import second from './releases/3fdbc69.json' with { type: 'json' };
 import third from './releases/44b1ef3.json' with { type: 'json' };
 import fourth from './releases/5fc0820.json' with { type: 'json' };
 import fifth from './releases/cabb4f8.json' with { type: 'json' };
+import sixth from './releases/bfeb381.json' with { type: 'json' };
 
 /** The released commits. Three builds called themselves 0.1.0, so the changelog names them by their store format. */
 export const RELEASE = {
@@ -11,10 +12,11 @@ export const RELEASE = {
   format8: '44b1ef39',
   v020: '5fc08206',
   v030: 'cabb4f8f',
+  v040: 'bfeb3816',
 } as const;
 
 /** `npm run verify -- compatibility` runs the tests of each release from 0.2.0 to this one against today's code. */
-export const LAST_RELEASE: string = RELEASE.v030;
+export const LAST_RELEASE: string = RELEASE.v040;
 
 /** A release, with the messages that it added. */
 export interface Release {
@@ -23,4 +25,4 @@ export interface Release {
   readonly frames: readonly { readonly kind: string; readonly hex: string; readonly says: string }[];
 }
 
-export const RELEASES: readonly Release[] = [first, second, third, fourth, fifth];
+export const RELEASES: readonly Release[] = [first, second, third, fourth, fifth, sixth];
