@@ -9,6 +9,7 @@ import type { LogEvent } from '@circlet/shared/host/machine.ts';
 import { beforeEach, expect, it, onTestFinished, vi } from 'vitest';
 import { all } from '../../client/testing/helpers.ts';
 import { Authenticator } from '../../coordinator/src/auth/authenticator.ts';
+import { BudgetShare } from '../../coordinator/src/core/admission/byte-budget.ts';
 import { contended } from '../../coordinator/src/core/client.ts';
 import { embeddedClusterForFile } from '../testing/fixtures.ts';
 import { secretsIn } from './embedded.ts';
@@ -124,6 +125,23 @@ it('the limits hold exactly, and the explanation of the largest transaction fits
   expect(await commit(puts(7, ofBytes(131_072)))).toMatchObject({ status: 200 });
   expect(await commit(puts(8, ofBytes(131_072)))).toMatchObject({ status: 413 });
   expect(await commit(puts(1, ofBytes(131_073)))).toMatchObject({ status: 413, operation: 0 });
+});
+
+it('the densest valid JSON is stored, and a body with more items is refused before it is parsed', async () => {
+  const lists = (length: number) => ({ value: Array.from({ length }, () => []) });
+  expect(await commit(puts(8, lists(43_600)))).toMatchObject({ status: 200 });
+  const body = `{"operations":[${'[],'.repeat(400_000)} this is not JSON`;
+  expect((await fetch(`${cluster.url}/v1/transaction`, { method: 'POST', body })).status).toBe(413);
+});
+
+it('a large snapshot is refused while unsent responses fill the memory, and a small one is not', async () => {
+  await commit([put('large', ofBytes(100_000)), put('small')]);
+  const read = (key: string) => post(`${cluster.url}/v1/snapshot`, { keys: [{ bucket, key }] });
+  const unsent = new BudgetShare(pod.admission.responses);
+  unsent.add(pod.admission.responses.bytesMax + 1);
+  onTestFinished(() => unsent.release());
+  expect(await read('large')).toMatchObject({ status: 429 });
+  expect(await read('small')).toMatchObject({ status: 200 });
 });
 
 it("each key gets its own bucket's TTL and size limit", async () => {

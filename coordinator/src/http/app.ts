@@ -216,6 +216,7 @@ function handlersOf(
     service: new TransactionService({ ...requestOptions, atomic: atomicService }),
     buckets,
     limits,
+    admission: options.admission,
   });
   const changes = new ChangeEvents({ service, atomicService, buckets });
   const blocked = new BlockedStreams(limits, () => watches.isClosing);

@@ -1,6 +1,6 @@
 import * as fc from 'fast-check';
 import { expect, it } from 'vitest';
-import { isDeeperThan } from './json-body.ts';
+import { isDeeperThan, withoutSpace } from './json-body.ts';
 
 function depthOf(value: unknown): number {
   if (typeof value !== 'object' || value === null) return 0;
@@ -29,4 +29,14 @@ it('isDeeperThan terminates on malformed JSON', () => {
   expect(isDeeperThan('"\\', 1)).toBe(false);
   expect(isDeeperThan(']]]]', 1)).toBe(false);
   expect(isDeeperThan('['.repeat(200_000), 8)).toBe(true);
+});
+
+it('withoutSpace removes the indentation of any JSON, and keeps the spaces in its strings', () => {
+  const text = fc.string({ unit: fc.constantFrom(' ', '\\', '"', 'é', '\n') });
+  fc.assert(
+    fc.property(fc.array(fc.oneof(text, fc.jsonValue({ maxDepth: 2 }))), (value) => {
+      const compact = withoutSpace(JSON.stringify(value, null, '\t \r'));
+      expect(new TextDecoder().decode(compact)).toBe(JSON.stringify(value));
+    }),
+  );
 });

@@ -83,6 +83,7 @@ const TOOL_DEFAULT_TYPES: ReadonlySet<string> = new Set([
   'application/x-www-form-urlencoded',
 ]);
 
+const SPACE = 0x20;
 const QUOTE = 0x22;
 const COMMA = 0x2c;
 const BACKSLASH = 0x5c;
@@ -90,6 +91,21 @@ const OPEN_BRACKET = 0x5b;
 const CLOSE_BRACKET = 0x5d;
 const OPEN_BRACE = 0x7b;
 const CLOSE_BRACE = 0x7d;
+
+/** Returns valid JSON in UTF-8, without the whitespace between its tokens. */
+export function withoutSpace(json: string): Uint8Array {
+  const bytes = Buffer.from(json);
+  let length = 0;
+  let isInString = false;
+  let isAfterBackslash = false;
+  for (let i = 0; i < bytes.length; i++) {
+    const byte = bytes[i] as number;
+    if (isInString || byte > SPACE) bytes[length++] = byte;
+    if (byte === QUOTE && !isAfterBackslash) isInString = !isInString;
+    isAfterBackslash = byte === BACKSLASH && !isAfterBackslash;
+  }
+  return bytes.subarray(0, length);
+}
 
 export function isDeeperThan(text: string, depthMax: number): boolean {
   return excessOf(text, depthMax, Number.POSITIVE_INFINITY) !== undefined;
@@ -99,7 +115,7 @@ export function isDeeperThan(text: string, depthMax: number): boolean {
  * Checks the structure before parsing. 200,000 nested arrays take far more memory than their brackets, and a
  * million small items take far longer to parse and validate than the values that would fill the same body.
  */
-function excessOf(text: string, depthMax: number, itemsMax: number): 'depth' | 'items' | undefined {
+export function excessOf(text: string, depthMax: number, itemsMax: number): 'depth' | 'items' | undefined {
   let depth = 0;
   let items = 0;
   for (let i = 0; i < text.length; i++) {

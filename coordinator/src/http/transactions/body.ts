@@ -18,7 +18,7 @@ import { atOperation } from '../../service/transactions/problems.ts';
 import type { Operation } from '../../service/transactions/service.ts';
 import { patchOfText, prepared } from '../atomic/patch-body.ts';
 import { bodyOf, withShortMeta } from '../kv/batch.ts';
-import { isDeeperThan, isJsonObject, jsonBody, jsonText, parseJson } from '../parse/json-body.ts';
+import { excessOf, isJsonObject, jsonBody, jsonText, parseJson, withoutSpace } from '../parse/json-body.ts';
 import { atomicKeyOf, keyOfText } from '../parse/key-path.ts';
 import { checkedContentType, metaOfFields } from '../parse/object-headers.ts';
 import type { HttpRequest } from '../request.ts';
@@ -36,11 +36,16 @@ export interface ParsedOperation extends Named, Operation {}
 /** Leaves room for base64 and the names of the fields. */
 const BODY_BYTES_MAX = 2 * TRANSACTION_BYTES_MAX;
 const DEPTH_MAX = 64;
+/** No valid transaction has more. The densest JSON, a list of empty lists, has two items in three bytes. */
+const ITEMS_MAX = 0.75 * TRANSACTION_BYTES_MAX;
+const TOTAL_TOO_LARGE = `The keys, values and patches of a transaction may total at most ${TRANSACTION_BYTES_MAX} bytes.`;
 
 /** Reads and validates the body of a transaction. Throws Refused. */
 export async function operationsOf(request: HttpRequest): Promise<readonly ParsedOperation[]> {
   const text = await jsonText(request, BODY_BYTES_MAX);
-  if (isDeeperThan(text, DEPTH_MAX))
+  const excess = excessOf(text, DEPTH_MAX, ITEMS_MAX);
+  if (excess === 'items') throw tooLarge(TOTAL_TOO_LARGE);
+  if (excess === 'depth')
     throw invalidParameter(
       'depth',
       `JSON may be nested at most ${DEPTH_MAX} levels deep. Send a deeper value as "valueBase64".`,
@@ -69,9 +74,7 @@ export async function operationsOf(request: HttpRequest): Promise<readonly Parse
     0,
   );
   if (bytes <= TRANSACTION_BYTES_MAX) return operations;
-  throw tooLarge(
-    `The keys, values and patches of a transaction may total at most ${TRANSACTION_BYTES_MAX} bytes.`,
-  );
+  throw tooLarge(TOTAL_TOO_LARGE);
 }
 
 /** Reads and validates the body of a snapshot. Throws Refused. */
@@ -152,15 +155,13 @@ function patchIn(textOf: TextOf): Uint8Array {
 
 type Put = Extract<TransactionOperation, { op: 'put' }>;
 
-const STRING_OR_SPACE = /("[^"\\]*(?:\\.[^"\\]*)*")|\s+/g;
-
 /** Returns the stored form. A JSON value loses the indentation of the request around it. */
 function valueOf({ value, valueBase64, contentType, meta }: Put, textOf: TextOf): Uint8Array {
   if ((value === undefined) === (valueBase64 === undefined))
     throw invalidParameter('value', 'A put needs either "value", which is any JSON, or "valueBase64".');
   if (valueBase64 !== undefined) return bodyOf({ valueBase64, contentType, meta }, Number.POSITIVE_INFINITY);
   const head = encodeBodyHead(checkedContentType(contentType || 'application/json'), metaOfFields(meta));
-  return Buffer.concat([head, Buffer.from(textOf('value').replaceAll(STRING_OR_SPACE, '$1'))]);
+  return Buffer.concat([head, withoutSpace(textOf('value'))]);
 }
 
 function conditionOf(operation: TransactionOperation): Pick<Operation, 'condition' | 'lockToken'> {

@@ -1,11 +1,13 @@
 import { FINAL_HEADER, REPLAYED_HEADER } from '@circlet/api/codes.ts';
 import type { TransactionResult } from '@circlet/api/transactions.ts';
 import { TRANSACTION_VALUE_BYTES_MAX } from '@circlet/shared/transaction/limits.ts';
+import type { Admission } from '../../core/admission/admission.ts';
+import { BudgetShare } from '../../core/admission/byte-budget.ts';
 import { decodeBody } from '../../core/request/body.ts';
 import type { TransactionCommitted } from '../../core/transactions/contract.ts';
 import type { BucketRules, Buckets } from '../../service/buckets/buckets.ts';
 import type { HttpLimits } from '../../service/limits.ts';
-import { invalidParameter, reportsOfFailure } from '../../service/problems.ts';
+import { invalidParameter, NO_ROOM_FOR_RESPONSE, Refused, reportsOfFailure } from '../../service/problems.ts';
 import type {
   Failed,
   Operation,
@@ -32,6 +34,7 @@ export interface TransactionHandlerOptions {
   readonly service: TransactionService;
   readonly buckets: Buckets;
   readonly limits: HttpLimits;
+  readonly admission: Admission;
 }
 
 /** Handles `/v1/transaction` and `/v1/snapshot`. Both test the rights on all keys before they look anything up. */
@@ -87,6 +90,10 @@ export class TransactionHandler {
     const { result } = reported;
     if (result.kind === 'failed')
       return explained(request, timing, reported, refusal(request, named, reported, result));
+    const { admission } = this.options;
+    const bytes = result.parts.reduce((sum, part) => sum + (part?.value.length ?? 0), 0);
+    if (!admission.hasRoomForValues(new BudgetShare(admission.responses), bytes))
+      throw new Refused(NO_ROOM_FOR_RESPONSE);
     const items = result.parts.map((part) => (part ? new EncodedItem(atomicJson(part)) : { status: 404 }));
     return explained(request, timing, reported, listReply('results', items));
   }
