@@ -237,6 +237,7 @@ export function kindsOf(any: Ingredients): Kinds {
       wantsState: fc.boolean(),
       state,
       isStep: orAbsent(fc.constant(true)),
+      writesNothing: orAbsent(fc.constant(true)),
     }),
     voteReply: fc.record({
       kind: fc.constant('voteReply'),

@@ -112,9 +112,11 @@ export function repeatOf(
   return undefined;
 }
 
+export type ConditionFields = Pick<Propose, 'condition' | 'tags' | 'ifRevision'>;
+
 export function meetsCondition(
   { content, tag, revision }: RegisterValue,
-  { condition, tags, ifRevision }: Propose,
+  { condition, tags, ifRevision }: ConditionFields,
 ): boolean {
   if (condition === 'none') return true;
   if (content === undefined) return condition === 'absent';

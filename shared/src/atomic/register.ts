@@ -148,16 +148,27 @@ export function hasIntent({ body }: Pick<Sibling, 'body'>): boolean {
   return body[0] === VALUE_WITH_INTENT;
 }
 
+/** Returns the intent in a sibling's body, without verifying its checksum. */
+export function intentIn(body: Reader): Intent | undefined {
+  if (body.u8() !== VALUE_WITH_INTENT) return undefined;
+  skipBallot(body);
+  return intentSchema.read(body);
+}
+
 /** Returns the content in a sibling's body, without verifying its checksum. A claim and a delete have none. */
 export function contentIn(body: Reader): Content | undefined {
   const kind = body.u8();
   if (kind !== VALUE && kind !== VALUE_WITH_INTENT) return undefined;
+  skipBallot(body);
+  if (kind === VALUE_WITH_INTENT) intentSchema.read(body);
+  return readValue(body).content;
+}
+
+function skipBallot(body: Reader): void {
   body.skip(GENERATION_BYTES);
   // The epoch and the round.
   body.varint();
   body.varint();
-  if (kind === VALUE_WITH_INTENT) intentSchema.read(body);
-  return readValue(body).content;
 }
 
 function readValue(reader: Reader): RegisterValue {

@@ -168,7 +168,7 @@ describe('the wire protocol', () => {
       topologyLayout,
     ];
     expect(sha256(...layouts), WHAT_TO_DO).toBe(
-      'd63573c68bce7e3aa6491c72a5dea70df3b8c32e4957abe782411c9a116cd1b0',
+      'fc8b70cdcda4d1e4f09cdb476306f281fd4b73dcb648a5f8463f914796f81760',
     );
   });
 

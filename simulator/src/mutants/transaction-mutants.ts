@@ -186,6 +186,14 @@ export const TRANSACTION_MUTANTS: readonly Mutant[] = [
     to: 'keys.length >= 1',
   },
   {
+    name: 'checks-in-one-pass',
+    breaks: 'rule 52: checks that held at different moments pass together',
+    file: READS,
+    from: "result.kind === 'failed') return result;\n    before",
+    to: "result.kind !== 'read') return result;\n    before",
+    killedBy: scenario('reads', 'checks fail if each has held, but never both at once'),
+  },
+  {
     name: 'passes-of-any-epoch',
     breaks: 'rule 52: a read compares revisions across a reap round',
     file: READS,

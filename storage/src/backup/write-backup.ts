@@ -52,6 +52,7 @@ export async function writeBackup(options: BackupOptions): Promise<Manifest> {
       if (piece === undefined) break;
       needsTurn = piece.isLastOfTurn;
       found.intent ||= piece.hasIntent;
+      found.transactions ||= piece.intendsWrite;
       copied[piece.table] += piece.entries;
       copied.damaged += piece.damaged;
       copied.bytes += HEADER_BYTES + piece.encoded.length;
@@ -59,7 +60,7 @@ export async function writeBackup(options: BackupOptions): Promise<Manifest> {
       yield headerOf(piece.encoded);
       yield piece.encoded;
     }
-    found.transactions = found.intent || hasServedTransactions(store);
+    found.transactions ||= hasServedTransactions(store);
     partOf = options.onAllRead();
   }
 

@@ -71,7 +71,7 @@ const mayBeStep: Route<MessageOf<'proposeStep'> | MessageOf<'vote'>> = {
     const first = step.effects.length;
     node.replicaServer.handle(step, from, message);
     if (message.kind === 'proposeStep' || message.isStep === true)
-      node.backupBarrier.onTransactionStep(step, first);
+      node.backupBarrier.onTransactionStep(step, message, first);
   },
 };
 

@@ -39,10 +39,14 @@ const other = { ...pending, mark: 'another!' };
 const committed = { ...pending, commit: { revision, others: [{ key: keyIn('logins'), mark: other.mark }] } };
 
 /** Backs up a cluster of one node, in which each bucket has the value "old" under its intent. */
-async function backUp(intents: Record<string, Intent | undefined>, cut: CutState | undefined) {
+async function backUp(
+  intents: Record<string, Intent | undefined>,
+  cut: CutState | undefined,
+  hasServed = true,
+) {
   const store = new MemoryStore('0'.repeat(32));
   store.begin();
-  recordTransactions(store);
+  if (hasServed) recordTransactions(store);
   for (const [bucket, intent] of Object.entries(intents)) {
     const value = { ...valueOf(registerOf(emptyState, '')), content: contentOf('old'), intent };
     const body = encodeValue({ generation: 'aaaa', epoch: 1 }, 1, value);
@@ -83,6 +87,14 @@ test.each([
 test('only a backup with an intent has the format that 0.3.0 refuses', async () => {
   expect(await backUp({ users: undefined }, 'whole')).toMatchObject({ format: 2 });
   expect(await backUp({ users: pending }, 'whole')).toMatchObject({ format: 3 });
+});
+
+test.each([
+  ['a write', 'torn', pending],
+  ['a check', 'complete', { ...pending, write: undefined }],
+])('a backup that is no cut, and has the intent of %s, is %s', async (_, state, users) => {
+  const { location } = await backUp({ users }, undefined, false);
+  expect((await callCli(['backup', '--from', location])).stdout.toString()).toMatch(` ${state}\n`);
 });
 
 test('the listing, verify and export say that a backup is torn', async () => {

@@ -1,3 +1,4 @@
+import type { ConditionFields } from '@circlet/shared/atomic/operation.ts';
 import { FINGERPRINT_BYTES } from '@circlet/shared/atomic/receipts.ts';
 import { revisionOfNumber } from '@circlet/shared/atomic/revision.ts';
 import { crc32 } from '@circlet/shared/hash/crc32.ts';
@@ -15,15 +16,15 @@ export function commandOf(
 ): Command {
   const write = action.kind === 'get' ? undefined : action;
   const identity = write?.identity;
-  const condition = write?.condition;
+  const { condition, tags, ifRevision } = conditionFieldsOf(write?.condition);
   const payload = payloadOf(action);
   return {
     key,
     action: action.kind,
     atMs,
-    condition: conditionName(condition),
-    tags: condition?.kind === 'matches' ? tagsIn(condition.etags).slice(0, CONDITION_TAGS_MAX) : NO_TAGS,
-    ifRevision: condition?.kind === 'revision' ? revisionOfNumber(condition.revision) : undefined,
+    condition,
+    tags,
+    ifRevision,
     writer: identity?.writer,
     isRetry: identity?.isRetry === true,
     lane,
@@ -36,6 +37,14 @@ export function commandOf(
     headBytes: payload.length === 0 ? 0 : payload.length - decodeBody(payload).value.length,
     check: crc32(payload),
     payload,
+  };
+}
+
+export function conditionFieldsOf(condition: AtomicCondition | undefined): ConditionFields {
+  return {
+    condition: conditionName(condition),
+    tags: condition?.kind === 'matches' ? tagsIn(condition.etags).slice(0, CONDITION_TAGS_MAX) : NO_TAGS,
+    ifRevision: condition?.kind === 'revision' ? revisionOfNumber(condition.revision) : undefined,
   };
 }
 

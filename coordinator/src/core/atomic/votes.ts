@@ -1,4 +1,8 @@
-import type { ProposeReply, VoteReply } from '@circlet/shared/protocol/coordinator-node/atomic.ts';
+import {
+  leadsToWrite,
+  type ProposeReply,
+  type VoteReply,
+} from '@circlet/shared/protocol/coordinator-node/atomic.ts';
 import type { FullKey } from '@circlet/shared/ring/key.ts';
 import type { PreferenceList } from '@circlet/shared/ring/preference-list.ts';
 import type { Command, Operation, OperationEnv } from '../rpc/operation.ts';
@@ -40,6 +44,7 @@ export class Votes {
   private readonly key: FullKey;
   private readonly deadlineMs: number;
   private readonly isStep: true | undefined;
+  private readonly writesNothing: true | undefined;
   private readonly requests: VoteRequest[] = [];
 
   constructor(
@@ -52,6 +57,7 @@ export class Votes {
     this.operation = operation;
     this.key = command.key;
     this.isStep = command.step && true;
+    this.writesNothing = leadsToWrite(command) ? undefined : this.isStep;
     this.deadlineMs = deadlineMs;
     this.voters = voters;
     this.lead = lead;
@@ -116,7 +122,8 @@ export class Votes {
   }
 
   private send(env: OperationEnv, node: string, voter: Target, state: Uint8Array, wantsState: boolean): void {
-    const request = { kind: 'vote' as const, key: this.key, wantsState, state, isStep: this.isStep };
+    const { key, isStep, writesNothing } = this;
+    const request = { kind: 'vote' as const, key, wantsState, state, isStep, writesNothing };
     this.requests.push({
       requestId: env.sendRequest(this.operation, node, request, this.deadlineMs),
       node,

@@ -14,8 +14,8 @@ export function requestMessage(request: OutgoingRequest, id: number, deadlineMs:
     return { kind: 'merge', id, deadlineMs, key, hintSlots, singleAttempt, clearsSuspect, requires, state };
   }
   if (request.kind === 'vote') {
-    const { key, wantsState, state, isStep } = request;
-    return { kind: 'vote', id, deadlineMs, key, wantsState, state, isStep };
+    const { key, wantsState, state, isStep, writesNothing } = request;
+    return { kind: 'vote', id, deadlineMs, key, wantsState, state, isStep, writesNothing };
   }
   if (request.kind === 'propose') return proposeMessage(request, id, deadlineMs, to);
   if (isListRequest(request)) return { ...request, id, deadlineMs };

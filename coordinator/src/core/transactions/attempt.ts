@@ -13,7 +13,7 @@ import { primaryOf, type TransactionOperation, type TransactionResult } from './
 import type { TransactionEnv } from './env.ts';
 import type { Flow } from './flows.ts';
 import type { Caller, StepOptions, Writer } from './registers.ts';
-import { countingIn, refusalOf, refused, resultAtPrimary, uncommitted } from './results.ts';
+import { checksHold, countingIn, refusalOf, refused, resultAtPrimary, uncommitted } from './results.ts';
 import type { Held } from './settler.ts';
 
 export interface AttemptOptions {
@@ -154,9 +154,7 @@ export class Attempt {
     if (result.kind === 'failed') return uncommitted(result, this.primary);
     this.decision = 'aborted';
     if (result.reply.verdict !== 'aborted') return 'aborted';
-    if (refusal !== undefined) return refused(refusal, result);
-    const counters = this.options.operations.map(() => undefined);
-    return { kind: 'committed', etag: undefined, revision: undefined, counters, isReplay: false };
+    return refusal === undefined ? checksHold(this.options.operations) : refused(refusal, result);
   }
 
   private run(operation: number, step: TransactionStep, more?: StepOptions): Flow<Voted | Unavailable> {

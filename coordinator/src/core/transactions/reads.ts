@@ -7,7 +7,7 @@ import { dropped, resolved } from '@circlet/shared/transaction/resolve.ts';
 import { clockFor } from '../atomic/expiry-clock.ts';
 import { liveValue, type RegisterRead, type Unavailable } from '../atomic/results.ts';
 import { contended } from '../client.ts';
-import type { SnapshotResult } from './contract.ts';
+import type { SnapshotResult, TransactionFailed, TransactionResult } from './contract.ts';
 import type { TransactionEnv } from './env.ts';
 import type { Flow } from './flows.ts';
 import { type Caller, lastStartOf } from './registers.ts';
@@ -50,12 +50,16 @@ function* throughIntent(
   return again.kind === 'failed' ? again : { ...again, value: dropped(again.value) };
 }
 
-/** Gets all keys until two passes agree (rule 52). Returns undefined if the keys keep changing. */
-export function* readUnchanged(
+/**
+ * Gets all keys until two passes agree (rule 52), and returns the result for their values. A result that fails does so
+ * because of one value, or of their size, and needs no second pass. Returns undefined if the keys keep changing.
+ */
+export function* readUnchanged<Result extends SnapshotResult | TransactionResult>(
   env: TransactionEnv,
   caller: Caller,
   keys: readonly FullKey[],
-): Flow<SnapshotResult | undefined> {
+  resultOf: (values: readonly RegisterValue[]) => Result,
+): Flow<Result | TransactionFailed | undefined> {
   let before: { readonly epoch: number; readonly versions: string } | undefined;
   for (let pass = 0; pass < PASSES_MAX; pass++) {
     const { epoch } = env.ring().topology;
@@ -68,7 +72,7 @@ export function* readUnchanged(
     const versions = values.map(versionOf).join();
     const isSameEpoch = before?.epoch === env.ring().topology.epoch;
     const isUnchanged = isSameEpoch && before?.versions === versions;
-    const result = snapshotOf(values);
+    const result = resultOf(values);
     if (isUnchanged || keys.length === 1 || result.kind === 'failed') return result;
     before = { epoch, versions };
   }

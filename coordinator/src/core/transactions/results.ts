@@ -1,8 +1,12 @@
+import { must } from '@circlet/shared/assert.ts';
+import { meetsCondition } from '@circlet/shared/atomic/operation.ts';
 import { decodePatch } from '@circlet/shared/atomic/patch-codec.ts';
 import { decodeReceipt, RECEIPT_MS } from '@circlet/shared/atomic/receipts.ts';
+import type { RegisterValue } from '@circlet/shared/atomic/register.ts';
 import { revisionNumber } from '@circlet/shared/atomic/revision.ts';
 import type { OperationRefusal } from '@circlet/shared/protocol/coordinator-node/transaction-step.ts';
 import { counterAt, refusalIn } from '@circlet/shared/transaction/receipt.ts';
+import { conditionFieldsOf } from '../atomic/command.ts';
 import { etagOfTag } from '../atomic/etag.ts';
 import { liveValue, type Unavailable, type Voted } from '../atomic/results.ts';
 import { isHeld, phaseOf } from '../locks/ownership.ts';
@@ -72,11 +76,34 @@ export function refusalOf(
     return { index, verdict, detail, tag };
   // Nodes know nothing of tokens. The intent keeps the lock as it is, so the coordinator can test it just as well.
   const action = operations[index]?.action;
-  if (verdict !== 'prepared' || action?.kind !== 'check' || action.lockToken === undefined) return undefined;
+  if (verdict !== 'prepared' || action === undefined || holdsToken(value, action)) return undefined;
+  return { index, verdict: 'precondition_failed', detail: 0, tag };
+}
+
+function holdsToken(value: RegisterValue, action: TransactionOperation['action']): boolean {
+  if (action.kind !== 'check' || action.lockToken === undefined) return true;
   const live = liveValue(value);
   const lock = live && phaseOf(live, 0);
-  const hasToken = lock !== undefined && isHeld(lock) && lock.token === `${action.lockToken}`;
-  return hasToken ? undefined : { index, verdict: 'precondition_failed', detail: 0, tag };
+  return lock !== undefined && isHeld(lock) && lock.token === `${action.lockToken}`;
+}
+
+/** Returns the result of a transaction that only checks, given what its keys hold. */
+export function resultOfChecks(
+  checks: readonly TransactionOperation[],
+  values: readonly RegisterValue[],
+): TransactionResult {
+  for (const [operation, { action }] of checks.entries()) {
+    const value = must(values[operation], 'each key was read');
+    if (meetsCondition(value, conditionFieldsOf(action.condition)) && holdsToken(value, action)) continue;
+    const etag = liveValue(value)?.etag;
+    return { kind: 'failed', failure: { code: 'precondition_failed', etag }, operation };
+  }
+  return checksHold(checks);
+}
+
+export function checksHold(checks: readonly TransactionOperation[]): TransactionResult {
+  const counters = checks.map(() => undefined);
+  return { kind: 'committed', etag: undefined, revision: undefined, counters, isReplay: false };
 }
 
 export function refused(refusal: OperationRefusal, atPrimary: Voted): TransactionFailed {

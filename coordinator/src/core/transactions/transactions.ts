@@ -23,7 +23,7 @@ import { KeyQueues } from './key-queues.ts';
 import { get, readUnchanged, snapshotOf } from './reads.ts';
 import { type Caller, lastStartOf, Registers } from './registers.ts';
 import { earlierProcesses } from './releases.ts';
-import { withoutOutcome } from './results.ts';
+import { resultOfChecks, uncommitted, withoutOutcome } from './results.ts';
 import { Settler } from './settler.ts';
 import { Transaction } from './transaction.ts';
 
@@ -133,14 +133,31 @@ export class Transactions implements IntentHandler {
   }
 
   private *transact(request: TransactionRequest): Flow<void> {
-    const transaction = new Transaction(this.env, request, this.callerOf(request));
+    const caller = this.callerOf(request);
+    const result = yield* this.checkByReading(request.operations, caller);
+    if (result !== undefined) return this.respond(request, result, []);
+    const transaction = new Transaction(this.env, request, caller);
     this.respond(request, yield* transaction.decide(), transaction.attempts);
     yield* transaction.cleanUp();
   }
 
+  /** Checks alone store no intents, unless their keys keep changing. Returns undefined if the transaction must run. */
+  private *checkByReading(
+    operations: TransactionRequest['operations'],
+    caller: Caller,
+  ): Flow<TransactionResult | undefined> {
+    if (operations.some(({ action }) => action.kind !== 'check')) return undefined;
+    const keys = operations.map(({ key }) => key);
+    const result = yield* readUnchanged(this.env, caller, keys, (values) =>
+      resultOfChecks(operations, values),
+    );
+    if (result?.kind !== 'failed' || !('outcome' in result.failure)) return result;
+    return uncommitted({ kind: 'failed', failure: result.failure }, result.operation);
+  }
+
   private *read(request: SnapshotRequest): Flow<void> {
     const caller = this.callerOf(request);
-    const unchanged = yield* readUnchanged(this.env, caller, request.keys);
+    const unchanged = yield* readUnchanged(this.env, caller, request.keys, snapshotOf);
     if (unchanged !== undefined || this.refusalForReleases() !== undefined) {
       this.respondToRead(request, unchanged ?? { kind: 'failed', failure: contended(undefined) }, []);
       return;

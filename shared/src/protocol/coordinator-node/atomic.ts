@@ -159,8 +159,12 @@ export const vote = withTail(
     wantsState: bool,
     state,
   }),
-  // Set if the lead was asked for a step of a transaction, which a backup's cut must recognise.
-  { isStep: { tag: 192, schema: bool } },
+  {
+    /** Set if the lead was asked for a step of a transaction, which a backup's cut must recognise. */
+    isStep: { tag: 192, schema: bool },
+    /** Set if that step leads to no new value. See `leadsToWrite`. */
+    writesNothing: { tag: 193, schema: bool },
+  },
 );
 
 export const voteReply = struct({
@@ -172,6 +176,11 @@ export const voteReply = struct({
   /** Empty unless it was requested and the receiver has something that the lead lacks. */
   state,
 });
+
+/** Whether a step prepares, commits or applies a new value. Checks, aborts and drops leave nothing that a backup could tear. */
+export function leadsToWrite({ action, step }: Pick<Propose, 'action' | 'step'>): boolean {
+  return step?.kind === 'prepare' ? action !== 'get' : step?.kind === 'commit' || step?.kind === 'apply';
+}
 
 export type ReceiptTerms = Infer<typeof receiptTerms>;
 export type TtlCondition = NonNullable<Infer<typeof proposeTtl>['ttlIf']>;

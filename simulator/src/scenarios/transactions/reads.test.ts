@@ -1,9 +1,10 @@
 // Transactions through p run between the single reads of q. With N=1, each key has a node to itself, where its reads can be held.
 
 import { equalBytes } from '@circlet/shared/codec/bytes.ts';
+import { hasServedTransactions } from '@circlet/storage/core/backup/transaction-record.ts';
 import { describe, expect, it } from 'vitest';
 import { put } from '../atomic/atomic-story.ts';
-import { outcomeOf, TransactionStory } from './transaction-story.ts';
+import { type Commands, outcomeOf, TransactionStory } from './transaction-story.ts';
 
 const STEP_MS = 10;
 
@@ -15,9 +16,9 @@ function holdReads(cluster: TransactionStory, name: string) {
 }
 
 /** Starts a read of `a` and `b`, whose gets run only when the scenario says so. */
-function slowRead(cluster: TransactionStory) {
+function slowRead(cluster: TransactionStory, commands: Commands = { a: undefined, b: undefined }) {
   const held = { a: holdReads(cluster, 'a'), b: holdReads(cluster, 'b') };
-  const call = cluster.send('q', { a: undefined, b: undefined }, { timeoutMs: 30_000 });
+  const call = cluster.send('q', commands, { timeoutMs: 30_000 });
   const get = (...names: readonly ('a' | 'b')[]) => {
     for (const name of names) {
       cluster.world.run(STEP_MS);
@@ -112,5 +113,53 @@ describe('a read of several keys', () => {
       get('b');
     }
     expect(outcomeOf(cluster.result(call))).toEqual([4, 4]);
+  });
+});
+
+// @rule 52, 56
+describe('a request that only reads', () => {
+  const check = (condition: string) => ({ kind: 'check', condition }) as const;
+  const recording = ({ world }: TransactionStory) =>
+    world.storage.filter((node) => hasServedTransactions(world.store(node)));
+
+  it('checks alone store no row, whether they hold or not', () => {
+    const cluster = new TransactionStory();
+    const { etag } = cluster.alone('a').written('p', put(1));
+    const proposals = cluster.world.tap(
+      { from: 'q', where: ({ kind }) => kind.startsWith('propose') },
+      'watch',
+    );
+    cluster.world.run(STEP_MS);
+    cluster.committed('q', { a: check(`${etag}`), b: check('absent') });
+    expect(cluster.result(cluster.send('q', { b: check('absent'), a: check('absent') }))).toEqual({
+      kind: 'failed',
+      failure: { code: 'precondition_failed', etag },
+      operation: 1,
+    });
+    expect(proposals.seen).toBe(0);
+  });
+
+  it('checks fail if each has held, but never both at once', () => {
+    const cluster = new TransactionStory({ replicas: 1 });
+    const { get, finish } = slowRead(cluster, { a: check('absent'), b: check('*') });
+    get('a');
+    cluster.committed('p', { a: put(1), b: put(1) });
+    expect(finish()).toBe('precondition_failed');
+  });
+
+  it('holding keys to read them makes no disk record a transaction, but a write does', () => {
+    const cluster = new TransactionStory();
+    cluster.alone('a').written('p', put(0));
+    const prepares = cluster.world.tap(cluster.step('q', 'prepare', 'b'), 'watch');
+    for (let i = 0; i < 200; i++) cluster.world.time.after(i / 4, () => cluster.alone('a').send('p', put(i)));
+    cluster.world.run(STEP_MS);
+    cluster.committed('q', { a: check('*'), b: check('absent') });
+    cluster.world.run(STEP_MS);
+    expect(prepares.seen).toBeGreaterThan(0);
+    expect(recording(cluster)).toEqual([]);
+
+    cluster.committed('p', { a: check('*'), b: put(1) });
+    cluster.world.run(STEP_MS);
+    expect(recording(cluster)).toEqual(expect.arrayContaining([...cluster.story.ownersOf(cluster.key('b'))]));
   });
 });

@@ -48,7 +48,8 @@ export function partsOf(
     case 'skew':
       return onKeys(
         { kind: 'check', condition: `${first?.revision ?? 'absent'}` },
-        { ...put, condition: second?.etag ?? 'absent' },
+        // One in three only checks, which takes the path of a snapshot.
+        { ...(id % 3 === 0 ? { kind: 'check' } : put), condition: second?.etag ?? 'absent' },
       );
     case 'fenced':
       return [{ key: NAMES[0], command: put }];

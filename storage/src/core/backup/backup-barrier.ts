@@ -1,6 +1,7 @@
 import { must } from '@circlet/shared/assert.ts';
 import { toHex, Writer } from '@circlet/shared/codec/bytes.ts';
 import { type SipKey, siphash } from '@circlet/shared/hash/siphash.ts';
+import { leadsToWrite } from '@circlet/shared/protocol/coordinator-node/atomic.ts';
 import type { FrameHeader } from '@circlet/shared/protocol/frame.ts';
 import type { MessageOf } from '@circlet/shared/protocol/message.ts';
 import type { Ring, Topology } from '@circlet/shared/ring/topology.ts';
@@ -178,9 +179,10 @@ export class BackupBarrier {
   }
 
   /** Follows each step of a transaction that the node has served. Its reply is among the effects from index `first` on. */
-  onTransactionStep(step: Step, first: number): void {
+  onTransactionStep(step: Step, message: MessageOf<'proposeStep'> | MessageOf<'vote'>, first: number): void {
     this.node.replicas.mutations++;
-    this.hasRecordedTransactions ||= recordTransactions(this.node.options.store);
+    const isOfWrite = message.kind === 'vote' ? message.writesNothing !== true : leadsToWrite(message);
+    if (isOfWrite) this.hasRecordedTransactions ||= recordTransactions(this.node.options.store);
     if (this.attempt?.cut?.isOpen === true) this.attempt.cut.delay(step, first, this.epoch);
   }
 

@@ -13,7 +13,7 @@ import { NO_HINT_FIELDS } from '../replica/replica.ts';
 import { decodeRow, encodeRow, type Row, stateFields, stateOf } from '../store/row.ts';
 import { idsInMask } from '@circlet/shared/causality/single-attempt-mask.ts';
 import type { Entry, Locator, Store, Table } from '../store/store.ts';
-import { rowHasIntent } from '../transactions/intent-rows.ts';
+import { rowHasIntent, rowIntendsWrite } from '../transactions/intent-rows.ts';
 import { type BackupOrigin, backupOrigin, setOrigin } from './restored-store.ts';
 import type { CopyStart, Snapshot } from './snapshot.ts';
 
@@ -31,6 +31,8 @@ export interface Piece {
   /** The number of corrupt rows that were skipped. The other owners have copies of them. */
   readonly damaged: number;
   readonly hasIntent: boolean;
+  /** One of those intents is not that of a check. */
+  readonly intendsWrite: boolean;
   /** The table that the copy has reached. Rows that a snapshot has saved also come between the hints. */
   readonly scanning: Table;
   /** Whether the next piece needs a scan of the store. */
@@ -70,10 +72,12 @@ export function* piecesOf(
     piece.write(writer, { origin: from, table, entries });
     from = undefined;
     const counts = { entries: entries.length, damaged: all.length - found.length };
+    const held = entries.filter(({ key, value }) => holdsIntent(key, value));
     return {
       table,
       ...counts,
-      hasIntent: entries.some(({ key, value }) => holdsIntent(key, value)),
+      hasIntent: held.length > 0,
+      intendsWrite: held.some(({ value }) => rowIntendsWrite(decodeRow(value))),
       scanning,
       isLastOfTurn,
       encoded: writer.finish(),

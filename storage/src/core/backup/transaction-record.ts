@@ -1,8 +1,8 @@
 import type { Store } from '../store/store.ts';
 
 /**
- * The meta record that this disk has served a step of a transaction. Backups pass it on, so that a cluster without
- * transactions is never told that a backup is no cut (rule 56).
+ * The meta record that this disk has served a step of a transaction that writes. Backups pass it on, so that a cluster
+ * without such transactions is never told that a backup is no cut (rule 56).
  */
 const RECORD = 'transactions';
 

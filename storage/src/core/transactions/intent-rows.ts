@@ -1,7 +1,7 @@
 import { isAtomicKey } from '@circlet/shared/atomic/key.ts';
-import { hasIntent, registerOf, withoutLosers } from '@circlet/shared/atomic/register.ts';
+import { hasIntent, intentIn, registerOf, withoutLosers } from '@circlet/shared/atomic/register.ts';
 import { outlineOf } from '@circlet/shared/causality/state-codec.ts';
-import { DecodeError } from '@circlet/shared/codec/bytes.ts';
+import { DecodeError, Reader } from '@circlet/shared/codec/bytes.ts';
 import type { FullKey } from '@circlet/shared/ring/key.ts';
 import { log, type Step } from '../effects.ts';
 import { mergeInto, NOT_A_HINT } from '../replica/replica.ts';
@@ -19,6 +19,16 @@ export function rowHasIntent(key: FullKey, { state }: Pick<Row, 'state'>): boole
     if (hasIntent({ body: state.subarray(start) })) return true;
   }
   return false;
+}
+
+/** Returns whether any sibling has an intent to change the key. One that this release cannot read counts too. */
+export function rowIntendsWrite(row: Row): boolean {
+  try {
+    return stateOf(row).siblings.some(({ body }) => intentIn(new Reader(body))?.write !== undefined);
+  } catch (error) {
+    if (error instanceof DecodeError) return true;
+    throw error;
+  }
 }
 
 /**
