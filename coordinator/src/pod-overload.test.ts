@@ -36,7 +36,7 @@ async function rig(reply: (id: number) => Message | undefined) {
   const pod = podOn(bus);
   onTestFinished(() => [pod, ...hosts].forEach((each) => each.stop()));
   await expect.poll(() => OWNERS.every((name) => pod.cluster.node(name).reachable)).toBe(true);
-  const get = (flags: { readonly isInternal?: true } = {}) =>
+  const get = (flags: { readonly isForRegistry?: true } = {}) =>
     pod.submit({ kind: 'get', key: KEY, quorum: QUORUM, atMs: 0, atLeast: undefined, ...flags });
   return { pod, get, received };
 }
@@ -74,8 +74,8 @@ it('atomic requests share --requests-max with other requests, and a refused writ
 it('eight reads of the bucket registry are admitted beyond --requests-max, and no more', async () => {
   const { get, received } = await rig(() => undefined);
   for (let i = 0; i < 10; i++) void get();
-  for (let i = 0; i < 8; i++) void get({ isInternal: true });
-  expect(await get({ isInternal: true })).toMatchObject(OVERLOADED);
+  for (let i = 0; i < 8; i++) void get({ isForRegistry: true });
+  expect(await get({ isForRegistry: true })).toMatchObject(OVERLOADED);
   const reads = () => received.filter(({ kind }) => kind === 'read').length;
   await expect.poll(() => reads()).toBeGreaterThanOrEqual(18 * OWNERS.length);
 });
@@ -88,7 +88,7 @@ it('unsent responses that fill the budget block a client’s large read, but not
   pod.admission.responses.bytes = 1_000;
   expect(await get()).toMatchObject(OVERLOADED);
   isLarge = false;
-  void get({ isInternal: true });
+  void get({ isForRegistry: true });
   await expect.poll(() => received).toContainEqual(expect.objectContaining({ bytes: 200_000 }));
 });
 

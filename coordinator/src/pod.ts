@@ -68,7 +68,7 @@ import { withInitialSkipReasons } from './telemetry/skipped-nodes.ts';
 import { RequestTraces } from './telemetry/request-traces.ts';
 import { addAttempts, traceOf } from './telemetry/transaction-spans.ts';
 import { requestTraceBuffer } from './telemetry/request-trace-buffer.ts';
-import type { TraceBuffer, Traceable } from './core/rpc/trace-buffer.ts';
+import type { TraceBuffer } from './core/rpc/trace-buffer.ts';
 import { availabilityMetrics } from './service/availability.ts';
 
 export interface CoordinatorPodOptions
@@ -91,7 +91,7 @@ export interface CoordinatorPodOptions
 
 interface PendingRequest {
   readonly id: number;
-  readonly isInternal: boolean;
+  readonly isForRegistry: boolean;
   /** For an explained request: a report from the start of each of its operations. */
   readonly begun: OperationReport[] | undefined;
   /** Builds the kind of response that this request expects from a failure. */
@@ -242,12 +242,12 @@ export class CoordinatorPod implements CoordinatorPort, AdminPort, DiagnosticsPo
   }
 
   submit(request: Submission): Promise<ClientResponse> {
-    const isInternal = request.isInternal === true;
+    const isForRegistry = request.isForRegistry === true;
     const id = ++this.lastId;
-    if (!this.admission.admit(id, isInternal))
+    if (!this.admission.admit(id, isForRegistry))
       return Promise.resolve(this.refuse(failed(overloaded(request.kind === 'get' ? undefined : 'none'))));
     return new Promise((resolve) => {
-      const pending = this.track(id, failed, resolve, request.isExplained === true, isInternal);
+      const pending = this.track(id, failed, resolve, request.isExplained === true, isForRegistry);
       this.deliver({ kind: 'request', request: clientRequestOf(request, pending) });
     });
   }
@@ -397,14 +397,14 @@ export class CoordinatorPod implements CoordinatorPort, AdminPort, DiagnosticsPo
     fail: (failure: Failure) => R,
     resolve: (response: R) => void,
     isExplained: boolean,
-    isInternal: boolean,
+    isForRegistry: boolean,
   ): PendingRequest {
     const serverSpan = this.traces && requestSpan.getStore();
-    const isSampled = serverSpan !== undefined && !isInternal;
+    const isSampled = serverSpan !== undefined && !isForRegistry;
     if (isSampled) this.traces?.follow(id, serverSpan);
     const pending: PendingRequest = {
       id,
-      isInternal,
+      isForRegistry,
       begun: isExplained ? [] : undefined,
       fail,
       resolve: resolve as PendingRequest['resolve'],
@@ -477,7 +477,7 @@ export class CoordinatorPod implements CoordinatorPort, AdminPort, DiagnosticsPo
     const pending = this.pending.get(id);
     this.pending.delete(id);
     this.traces?.onResponse(id);
-    if (pending?.isInternal !== true) this.requestMetrics.recordOutcome(response);
+    if (pending?.isForRegistry !== true) this.requestMetrics.recordOutcome(response);
     // The steps of a request for several keys end in another order than they begin.
     if (response.kind === 'lock' || response.kind === 'transaction' || response.kind === 'snapshot') {
       pending?.resolve(response);
@@ -489,14 +489,11 @@ export class CoordinatorPod implements CoordinatorPort, AdminPort, DiagnosticsPo
 }
 
 /** Lists the fields, because a spread is slower and would give the machine requests of many shapes. */
-function clientRequestOf(
-  request: Submission,
-  { id, isTraced, traceBuffer }: PendingRequest,
-): Traceable<ClientRequest> {
-  const { key, quorum, isExplained = false, isInternal = false } = request;
+function clientRequestOf(request: Submission, { id, isTraced, traceBuffer }: PendingRequest): ClientRequest {
+  const { key, quorum, isExplained = false, isForRegistry = false } = request;
   if (request.kind === 'get') {
     const { kind, atMs, atLeast } = request;
-    return { kind, id, key, quorum, isExplained, isTraced, traceBuffer, isInternal, atMs, atLeast };
+    return { kind, id, key, quorum, isExplained, isTraced, traceBuffer, isForRegistry, atMs, atLeast };
   }
   if (request.kind === 'touch') {
     const { kind, atMs, expiresAtMs, isLww } = request;
@@ -508,7 +505,7 @@ function clientRequestOf(
       isExplained,
       isTraced,
       traceBuffer,
-      isInternal,
+      isForRegistry,
       atMs,
       expiresAtMs,
       isLww,
@@ -523,7 +520,7 @@ function clientRequestOf(
     isExplained,
     isTraced,
     traceBuffer,
-    isInternal,
+    isForRegistry,
     intent,
     write,
     context,

@@ -26,10 +26,13 @@ import type { UsageRequest, UsageResponse } from '../src/core/admin/operator-req
 import type { AtomicFailure, AtomicRequest, AtomicResponse } from '../src/core/atomic/contract.ts';
 import type { Failure, Outcome } from '../src/core/client.ts';
 import type { ClientResponse } from '../src/core/responses.ts';
-import { type Action, Failed, type ReadAction, type WriteAction } from '../src/core/request/flow.ts';
+import { callback, Failed, type Flow } from '../src/core/flow/flow.ts';
+import { Scheduler } from '../src/core/flow/scheduler.ts';
+import type { Read, ReadAction } from '../src/core/request/active-requests.ts';
+import { Step } from '../src/core/step.ts';
 import { flowOf } from '../src/core/kinds/flow-of.ts';
 import { isAllOnOwners } from '../src/core/request/last-write.ts';
-import type { FlowEnv } from '../src/core/request/run.ts';
+import type { Run, RunEnv, WriteAction } from '../src/core/request/run.ts';
 import type { Written } from '../src/core/write/write.ts';
 import { MemoryAtomicKeys } from './memory-atomic-keys.ts';
 import { nodeReport as pulseOf } from './node-report.ts';
@@ -37,6 +40,8 @@ import type { ListResponse, ListRequest } from '../src/core/list/page.ts';
 import type { WatchRequest } from '../src/core/watch/contract.ts';
 import { ScriptedWatch } from './scripted-watch.ts';
 import type { CoordinatorPort, NodeStatus, Submission } from '../src/service/port.ts';
+
+export type Action = (ReadAction & { readonly kind: 'read' }) | (WriteAction & { readonly kind: 'write' });
 
 export const CLUSTER_KEY = sipKey(new Uint8Array(16).fill(7));
 
@@ -72,7 +77,16 @@ export class MemoryPort implements CoordinatorPort {
   private readonly states = new Map<string, KeyState>();
   private readonly atomicKeys = new MemoryAtomicKeys();
   private counter = 0;
-  private readonly env: FlowEnv = {
+  private readonly scheduler = new Scheduler(new Step());
+  private readonly env: RunEnv = {
+    read: (run, action) =>
+      this.perform(run, { ...action, kind: 'read' }, (failure) =>
+        this.read(run.request.key, action, failure),
+      ),
+    write: (run, action) =>
+      this.perform(run, { ...action, kind: 'write' }, (failure) =>
+        this.write(run.request.key, action, failure),
+      ),
     etagKey: CLUSTER_KEY,
     nowMs: () => this.actions.length * this.actionMs,
     replicas: () => this.cluster.replicas,
@@ -83,22 +97,20 @@ export class MemoryPort implements CoordinatorPort {
     const isFromClient = request.key[1] !== 0;
     if (isFromClient) this.submitted.push(request);
     if (isFromClient) await this.hold?.();
-    const injected = (): Failure | undefined => (isFromClient ? this.failures.shift() : undefined);
-    if (request.kind === 'get') {
-      const result = this.read(request.key, request, injected());
-      return result instanceof Failed ? { kind: 'failed', failure: result.failure } : result;
-    }
-    const flow = flowOf(this.env, { ...request, id: 0 });
-    for (let next = flow.next(); ; ) {
-      if (next.done === true) return next.value;
-      const action = next.value;
-      if (isFromClient) this.actions.push(action);
-      const result =
-        action.kind === 'read'
-          ? this.read(request.key, action, injected())
-          : this.write(request.key, action, injected());
-      next = result instanceof Failed ? flow.throw(result) : flow.next(result);
-    }
+    const result =
+      request.kind === 'get'
+        ? this.read(request.key, request, isFromClient ? this.failures.shift() : undefined)
+        : await new Promise<ClientResponse | Failed>((resolve) => {
+            this.scheduler.start(flowOf(this.env, { ...request, id: 0 }), resolve);
+            this.scheduler.run();
+          });
+    return result instanceof Failed ? { kind: 'failed', failure: result.failure } : result;
+  }
+
+  private perform<T>({ request }: Run, action: Action, run: (injected?: Failure) => T | Failed): Flow<T> {
+    const isFromClient = request.key[1] !== 0;
+    if (isFromClient) this.actions.push(action);
+    return callback<T>((done) => done(run(isFromClient ? this.failures.shift() : undefined)));
   }
 
   async atomic(request: Omit<AtomicRequest, 'id'>): Promise<AtomicResponse> {
@@ -183,12 +195,16 @@ export class MemoryPort implements CoordinatorPort {
     key: Uint8Array,
     { quorum, atLeast, atMs }: Pick<ReadAction, 'quorum' | 'atLeast' | 'atMs'>,
     failure = this.shortOf(Math.max(quorum.r, quorum.pr), undefined),
-  ): ClientResponse | Failed {
+  ): Read | Failed {
     const isPartial = failure?.code === 'quorum_unavailable' && quorum.withoutOwners === 'proceed';
     if (failure !== undefined && !isPartial) return new Failed(failure);
     const state = asOf(this.stateOf(key), atMs);
     if (atLeast !== undefined && !isAtLeast(state, atLeast)) return new Failed({ code: 'stale_replicas' });
-    return { kind: 'read', read: { state, context: contextOf(state, new Set()), atMs, isPartial } };
+    return {
+      kind: 'read',
+      read: { state, context: contextOf(state, new Set()), atMs, isPartial },
+      isDegraded: false,
+    };
   }
 
   private write(

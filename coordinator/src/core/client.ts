@@ -2,6 +2,7 @@ import type { PackedTtl } from '@circlet/shared/causality/ttl.ts';
 import type { Context, Marker } from '@circlet/shared/causality/context.ts';
 import type { KeyState, Sibling, WriteId } from '@circlet/shared/causality/key-state.ts';
 import type { FullKey } from '@circlet/shared/ring/key.ts';
+import type { RequestOrigin } from './request/origin.ts';
 
 /** The quorum parameters of a client request, already validated by the HTTP layer. */
 export interface Quorum {
@@ -60,19 +61,9 @@ export type Condition =
   | { readonly kind: 'absent' }
   | { readonly kind: 'matches'; readonly etags: readonly string[] };
 
-interface RequestBase {
-  /** Unique within this process. The response carries the same id. */
-  readonly id: number;
+interface RequestBase extends RequestOrigin {
   readonly key: FullKey;
   readonly quorum: Quorum;
-  /** The response includes operation reports. A request that fails for lack of replicas gets them anyway. */
-  readonly isExplained?: boolean;
-  /**
-   * The machine emits an event for each thing that the request's operations do, including after the response.
-   */
-  readonly isTraced?: boolean;
-  /** The coordinator's own request for the bucket registry. A few of these are admitted under any load. */
-  readonly isInternal?: boolean;
 }
 
 export interface GetRequest extends RequestBase {
@@ -83,8 +74,6 @@ export interface GetRequest extends RequestBase {
   readonly atMs: number;
   /** The result must be at least as new as this context (session guarantee). */
   readonly atLeast: Context | undefined;
-  /** For a watch: an owner that has reported a change, which the others may not have yet. */
-  readonly reportedBy?: string | undefined;
 }
 
 /** The kinds of put and delete. Each has one function in `kinds/`, and so has a touch. */

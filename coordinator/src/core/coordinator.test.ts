@@ -302,7 +302,7 @@ describe('the owners that a read queries', () => {
   it.each([
     ['a plain read queries R owners', {}, 0],
     ['an explained read queries all owners', { isExplained: true }, 1],
-    ['an internal read queries all owners', { isInternal: true }, 1],
+    ['an internal read queries all owners', { isForRegistry: true }, 1],
   ])('%s when no sample is due', (_, flags, expected) => {
     const rig = Rig.up();
     rig.request(get);
@@ -839,10 +839,10 @@ describe('reads with a short timeout', () => {
     ['is skipped while other nodes respond', false, true, false],
     ['is still used if the read was the coordinator’s own', true, true, true],
     ['is still used if no other node responds either, as when the bus stalls', false, false, true],
-  ])('a node that lets a short read time out %s', (_, isInternal, isOtherHeard, isUsed) => {
+  ])('a node that lets a short read time out %s', (_, isForRegistry, isOtherHeard, isUsed) => {
     const rig = Rig.up();
     rig.advance(10);
-    rig.request({ ...get, isInternal, quorum: { ...QUORUM, timeoutMs: 1_000 } });
+    rig.request({ ...get, isForRegistry, quorum: { ...QUORUM, timeoutMs: 1_000 } });
     rig.advance(600);
     if (isOtherHeard) rig.ackHeartbeat('e');
     expect(rig.coordinator.clusterState.isUsable('a')).toBe(isUsed);

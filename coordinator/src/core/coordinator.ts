@@ -15,7 +15,10 @@ import type {
 } from './admin/operator-requests.ts';
 import type { AtomicRequest } from './atomic/contract.ts';
 import { AtomicExecutor } from './atomic/atomic-executor.ts';
+import { AtomicKeys } from './atomic/atomic-keys.ts';
+import { IntentSweep } from './atomic/intent-sweep.ts';
 import type { ClientRequest } from './client.ts';
+import { Scheduler } from './flow/scheduler.ts';
 import { Listings } from './list/listings.ts';
 import type { ListRequest } from './list/page.ts';
 import type { LockCancellation, LockRequest } from './locks/contract.ts';
@@ -28,7 +31,6 @@ import { ActiveRequests, type RequestLimits } from './request/active-requests.ts
 import { RequestExecutor } from './request/request-executor.ts';
 import { type CoordinatorEffect, type CoordinatorTimer, Step } from './step.ts';
 import type { SnapshotRequest, TransactionRequest } from './transactions/contract.ts';
-import { IntentSweep } from './transactions/sweep.ts';
 import { Transactions } from './transactions/transactions.ts';
 import type { WatchPull, WatchRequest } from './watch/contract.ts';
 import { QuorumReads } from './watch/reads.ts';
@@ -141,7 +143,10 @@ export interface CoordinatorOptions extends RequestLimits {
  * The coordinator's state machine, which does no I/O: it takes one event and returns the effects. Client
  * requests become operations, which send requests to the storage nodes that the cluster state knows:
  *
- *    Locks -> Watches -> RequestExecutor, AtomicExecutor -> Operations (read, write, consensus) -> ClusterState
+ *    RequestExecutor, Listings, Watches ----------------------> Operations (read, write, list, consensus) -> ClusterState
+ *    AtomicExecutor, Transactions, Locks, Watches -> AtomicKeys --^
+ *
+ * A request is a flow (`flow/flow.ts`) that waits for operations, and an operation is a state machine that waits for nodes.
  *
  * It keeps no durable state, so any coordinator can serve a client's next request.
  */
@@ -149,6 +154,7 @@ export class Coordinator implements Machine<CoordinatorEvent, CoordinatorEffect>
   mutations = 0;
   readonly clusterState: ClusterState;
   private readonly step = new Step();
+  private readonly scheduler = new Scheduler(this.step);
   private readonly operations: Operations;
   private readonly requests: ActiveRequests;
   private readonly executor: RequestExecutor;
@@ -161,26 +167,22 @@ export class Coordinator implements Machine<CoordinatorEvent, CoordinatorEffect>
   private readonly watches: Watches;
   private readonly locks: Locks;
   private readonly transactions: Transactions;
-  private readonly intentSweep = new IntentSweep((key, done) => this.transactions.settleKey(key, done));
+  private readonly intentSweep: IntentSweep;
 
   constructor(options: CoordinatorOptions) {
     const { cluster, clusterKey, siblingsMax, zone } = options;
     this.clusterState = new ClusterState(this.step, cluster, clusterKey, options.smallBytesMax, zone);
     this.operations = new Operations(this.step, this.clusterState, clusterKey, siblingsMax);
     this.requests = new ActiveRequests(this.step, this.clusterState, this.operations, options);
-    this.executor = new RequestExecutor(this.step, this.clusterState, this.operations, this.requests);
-    this.atomicExecutor = new AtomicExecutor(
-      this.step,
-      this.clusterState,
-      this.operations,
-      this.requests,
-      () => this.transactions,
-    );
+    const { step, scheduler, clusterState, operations, requests } = this;
+    const atomicKeys = new AtomicKeys(step, scheduler, operations, requests);
+    this.executor = new RequestExecutor(step, scheduler, clusterState, operations, requests);
+    this.atomicExecutor = new AtomicExecutor(step, scheduler, requests, atomicKeys);
+    this.intentSweep = new IntentSweep(scheduler, atomicKeys.settler);
     this.changes = new TopologyChanges(this.step, this.clusterState);
     this.forwarder = new NodeForwarder(this.step, this.clusterState);
     this.usageForwarder = new NodeForwarder(this.step, this.clusterState, USAGE_LIMITS);
     this.listings = new Listings(this.step, this.clusterState, this.operations);
-    const { step, clusterState, operations, requests, atomicExecutor } = this;
     // A node that is not ready has the most to tell.
     const reachable = {
       get ring() {
@@ -189,10 +191,10 @@ export class Coordinator implements Machine<CoordinatorEvent, CoordinatorEffect>
       isUsable: (name: string) => clusterState.isConnected && clusterState.statusOf(name).reachable,
     };
     this.inquiries = new NodeForwarder(step, reachable, INQUIRY_LIMITS);
-    const reads = new QuorumReads(step, clusterState, operations, requests, atomicExecutor);
-    this.watches = new Watches(step, clusterState, reads, clusterKey);
-    this.locks = new Locks(step, requests, atomicExecutor, this.watches, clusterKey);
-    this.transactions = new Transactions(step, clusterState, requests, atomicExecutor, this.watches.tasks);
+    const reads = new QuorumReads(step, scheduler, clusterState, operations, requests, atomicKeys);
+    this.watches = new Watches(step, scheduler, clusterState, reads, clusterKey);
+    this.locks = new Locks(step, scheduler, requests, atomicKeys, this.watches, clusterKey);
+    this.transactions = new Transactions(step, scheduler, clusterState, requests, atomicKeys);
   }
 
   handle(event: CoordinatorEvent, now: Now): readonly CoordinatorEffect[] {
@@ -297,7 +299,7 @@ export class Coordinator implements Machine<CoordinatorEvent, CoordinatorEffect>
         break;
     }
     this.listings.advance();
-    this.watches.advance();
+    this.scheduler.run();
     return this.step.effects;
   }
 
@@ -369,7 +371,7 @@ export class Coordinator implements Machine<CoordinatorEvent, CoordinatorEffect>
           this.inquiries.onResponse(from.name, message.id, message);
           break;
         case 'sweepAtomic':
-          this.atomicExecutor.sweep(from, message);
+          if (from.topology === clusterState.ring?.digest) this.atomicExecutor.sweep(from, message);
           break;
         case 'sweepIntents':
           if (from.topology === clusterState.ring?.digest) this.intentSweep.add(message.keys);
@@ -425,8 +427,8 @@ export class Coordinator implements Machine<CoordinatorEvent, CoordinatorEffect>
       case 'lock':
         this.locks.onTimer(timer.key, timer.request);
         break;
-      case 'transaction':
-        this.transactions.onTimer(timer.id);
+      case 'flow':
+        this.scheduler.onTimer(timer.id);
         break;
       case 'operations':
         this.operations.onTimer(timer.atMs);

@@ -12,7 +12,7 @@ export type CoordinatorTimer =
   | { readonly kind: 'watchExpiry'; readonly feed: string }
   /** With a request, that request's wait is over. */
   | { readonly kind: 'lock'; readonly key: FullKey; readonly request: number | undefined }
-  | { readonly kind: 'transaction'; readonly id: number }
+  | { readonly kind: 'flow'; readonly id: number }
   | { readonly kind: 'operations'; readonly atMs: number };
 
 export type CoordinatorEffect = HostEffect<CoordinatorTimer, CoordinatorResponse>;

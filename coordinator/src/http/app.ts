@@ -156,7 +156,7 @@ function handlersOf(
   };
   const service = new ObjectService(requestOptions);
   const reconcilers = options.reconcilers ?? NO_RECONCILERS;
-  const registryService = new ObjectService({ ...requestOptions, isInternal: true });
+  const registryService = new ObjectService({ ...requestOptions, isForRegistry: true });
   const buckets = new Buckets({
     ...options,
     service: registryService,

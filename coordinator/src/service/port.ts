@@ -104,7 +104,7 @@ type WithoutId<R> = R extends ClientRequest ? Omit<R, 'id'> : never;
 /** A client request without its id, which the pod assigns. */
 export type Submission = WithoutId<ClientRequest> & {
   /** The coordinator's own request, which is left out of traces and request metrics. */
-  readonly isInternal?: true;
+  readonly isForRegistry?: true;
 };
 
 /** This coordinator's current view of the cluster. */

@@ -18,7 +18,7 @@ import type { Mutant } from './mutant.ts';
 
 const CONSENSUS = 'coordinator/src/core/atomic/consensus.ts';
 const PROPOSALS = 'coordinator/src/core/atomic/proposals.ts';
-const ATOMIC_EXECUTOR = 'coordinator/src/core/atomic/atomic-executor.ts';
+const REGISTERS = 'coordinator/src/core/atomic/registers.ts';
 const VOTES = 'coordinator/src/core/atomic/votes.ts';
 const NODE_VIEW = 'coordinator/src/core/cluster/node-view.ts';
 const LISTING = 'coordinator/src/core/list/listing.ts';
@@ -191,7 +191,7 @@ export const MUTANTS: readonly Mutant[] = [
   {
     name: 'quick-read-in-resize',
     breaks: 'rule 38: while N changes, an atomic get trusts half of the joint quorum',
-    file: ATOMIC_EXECUTOR,
+    file: REGISTERS,
     from: 'if (ring.resize !== undefined) return true;',
     to: 'if (ring.resize !== undefined) return false;',
     killedBy: {
@@ -1509,7 +1509,7 @@ export const MUTANTS: readonly Mutant[] = [
   {
     name: 'read-ignores-claims',
     breaks: 'rule 28: a read in one round trip shows a value although a claim ranks above it',
-    file: ATOMIC_EXECUTOR,
+    file: REGISTERS,
     from: 'if (hasPendingClaim(register)) return undefined;',
     to: '',
   },
@@ -1537,7 +1537,7 @@ export const MUTANTS: readonly Mutant[] = [
   {
     name: 'quick-read-in-move',
     breaks: "rule 28: a read in one round trip is used while the key's vnode moves",
-    file: ATOMIC_EXECUTOR,
+    file: REGISTERS,
     from: 'if (!ring.isMoving) return false;',
     to: 'if (ring.vnodes > 0) return false;',
   },
@@ -1606,9 +1606,9 @@ export const MUTANTS: readonly Mutant[] = [
   {
     name: 'expiry-not-written',
     breaks: 'rule 30: a read reports an expired value as absent without deleting it',
-    file: ATOMIC_EXECUTOR,
-    from: 'request.atMs)) ? undefined :',
-    to: 'request.atMs)) ? { ...read, value: { ...value, content: undefined } } :',
+    file: REGISTERS,
+    from: 'scope.atMs)) ? undefined :',
+    to: 'scope.atMs)) ? { state: agreed, value: { ...value, content: undefined } } :',
   },
   {
     name: 'atomic-touch-revives',

@@ -133,7 +133,7 @@ export const SWEEP_MUTANTS: readonly Mutant[] = [
   {
     name: 'each-key-applies-all',
     breaks: 'the steps that settle a transaction grow with the square of its keys',
-    file: 'coordinator/src/core/transactions/settler.ts',
+    file: 'coordinator/src/core/atomic/settler.ts',
     from: 'if (waiters.length > 1) return;',
     to: '',
     killedBy: {

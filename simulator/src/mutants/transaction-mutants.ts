@@ -1,8 +1,9 @@
 import type { Mutant, NamedTest, Patch } from './mutant.ts';
 
 const ATTEMPT = 'coordinator/src/core/transactions/attempt.ts';
-const READS = 'coordinator/src/core/transactions/reads.ts';
-const SETTLER = 'coordinator/src/core/transactions/settler.ts';
+const SNAPSHOT = 'coordinator/src/core/transactions/snapshot.ts';
+const ATOMIC_KEYS = 'coordinator/src/core/atomic/atomic-keys.ts';
+const SETTLER = 'coordinator/src/core/atomic/settler.ts';
 const RESOLVE = 'shared/src/transaction/resolve.ts';
 const STEPS = 'shared/src/transaction/steps.ts';
 
@@ -42,12 +43,12 @@ export const TRANSACTION_MUTANTS: readonly Mutant[] = [
         file: ATTEMPT,
         from: 'const first = yield* this.prepare(primary, undefined);',
         to: `const id = String(100 * this.serial + primary).padStart(8);
-          const early = yield* this.env.flows.all(operations.flatMap((_, i) => (i === primary ? [] : [this.prepare(i, id)])));
+          const early = yield* this.env.scheduler.all(operations.flatMap((_, i) => (i === primary ? [] : [this.prepare(i, id)])));
           const first = yield* this.prepare(primary, undefined);`,
       },
       {
         file: ATTEMPT,
-        from: 'yield* this.env.flows.all(others.map((i) => this.prepare(i, this.id)))',
+        from: 'yield* this.env.scheduler.all(others.map((i) => this.prepare(i, this.id)))',
         to: 'early.slice(0, others.length)',
       },
     ],
@@ -88,8 +89,8 @@ export const TRANSACTION_MUTANTS: readonly Mutant[] = [
     name: 'primary-finished-first',
     breaks: 'rule 48: the decision is gone before the other keys are applied',
     file: SETTLER,
-    from: 'this.flows.all(commit.others.map(applyTo))',
-    to: 'this.flows.all([{ key: primary, mark: id }, ...commit.others].map(applyTo))',
+    from: 'this.scheduler.all(commit.others.map(applyTo))',
+    to: 'this.scheduler.all([{ key: primary, mark: id }, ...commit.others].map(applyTo))',
     killedBy: SILENT_PRIMARY,
   },
   {
@@ -112,8 +113,9 @@ export const TRANSACTION_MUTANTS: readonly Mutant[] = [
     name: 'silent-primary-means-aborted',
     breaks: 'rule 49: an intent is dropped because its primary does not answer',
     file: SETTLER,
-    from: "if (abort.kind === 'failed') return abort;",
-    to: "if (abort.kind === 'failed') return (yield* this.drop(held)) ?? 'dropped';",
+    from: "const abort = yield* this.run(primary, { kind: 'abort', id, refusal: undefined });",
+    to: `const abort = yield* caught(this.run(primary, { kind: 'abort', id, refusal: undefined }));
+      if ('failure' in abort) return (yield* this.drop(held)) ?? 'dropped';`,
     killedBy: SILENT_PRIMARY,
   },
   {
@@ -154,7 +156,7 @@ export const TRANSACTION_MUTANTS: readonly Mutant[] = [
   {
     name: 'get-ignores-intent',
     breaks: 'rule 51: a get returns the old value of a committed transaction',
-    file: READS,
+    file: ATOMIC_KEYS,
     from: 'intent?.write === undefined',
     to: 'intent?.write === undefined || !isOnPrimary(intent)',
     killedBy: SILENT_PRIMARY,
@@ -170,7 +172,7 @@ export const TRANSACTION_MUTANTS: readonly Mutant[] = [
   {
     name: 'gone-means-aborted',
     breaks: 'rule 51: a get takes an applied transaction for an aborted one',
-    file: READS,
+    file: ATOMIC_KEYS,
     from: 'dropped(again.value)',
     to: 'dropped(read.value)',
     killedBy: scenario(
@@ -181,14 +183,14 @@ export const TRANSACTION_MUTANTS: readonly Mutant[] = [
   {
     name: 'one-pass',
     breaks: 'rule 52: a read gets each key once',
-    file: READS,
+    file: SNAPSHOT,
     from: 'keys.length === 1',
     to: 'keys.length >= 1',
   },
   {
     name: 'checks-in-one-pass',
     breaks: 'rule 52: checks that held at different moments pass together',
-    file: READS,
+    file: SNAPSHOT,
     from: "result.kind === 'failed') return result;\n    before",
     to: "result.kind !== 'read') return result;\n    before",
     killedBy: scenario('reads', 'checks fail if each has held, but never both at once'),
@@ -196,7 +198,7 @@ export const TRANSACTION_MUTANTS: readonly Mutant[] = [
   {
     name: 'passes-of-any-epoch',
     breaks: 'rule 52: a read compares revisions across a reap round',
-    file: READS,
+    file: SNAPSHOT,
     from: 'before?.epoch === env.ring().topology.epoch',
     to: 'true',
     killedBy: scenario(
@@ -207,7 +209,7 @@ export const TRANSACTION_MUTANTS: readonly Mutant[] = [
   {
     name: 'absent-is-equal',
     breaks: 'rule 52: a read ignores the revision of an absent key',
-    file: READS,
+    file: SNAPSHOT,
     from: '${revisionNumber(revision)}',
     to: '${content && revisionNumber(revision)}',
     killedBy: scenario('reads', 'a read notices a key that is created and deleted between its passes'),
@@ -215,7 +217,7 @@ export const TRANSACTION_MUTANTS: readonly Mutant[] = [
   {
     name: 'revision-only',
     breaks: 'rule 52: a read overlooks an expiry between its passes',
-    file: READS,
+    file: SNAPSHOT,
     from: "'absent' : content.expiresAtMs",
     to: "'' : ''",
     killedBy: scenario('reads', 'a read notices a key that expires between its passes'),

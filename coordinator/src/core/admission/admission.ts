@@ -70,9 +70,9 @@ export class Admission {
    * Returns whether the request may run, and if so counts it until {@link release}. A request is counted once,
    * so a host may ask ahead of its state machine, and refuse without waiting for the machine's inbox.
    */
-  admit(id: number, isInternal: boolean): boolean {
+  admit(id: number, isForRegistry: boolean): boolean {
     if (this.admitted.get(id) !== undefined) return true;
-    const isExempt = isInternal && this.exempt < INTERNAL_RESERVE;
+    const isExempt = isForRegistry && this.exempt < INTERNAL_RESERVE;
     if (this.isFull && !isExempt) return false;
     this.admitted.set({ id, isExempt });
     this.active++;

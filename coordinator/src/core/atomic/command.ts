@@ -3,19 +3,22 @@ import { FINGERPRINT_BYTES } from '@circlet/shared/atomic/receipts.ts';
 import { revisionOfNumber } from '@circlet/shared/atomic/revision.ts';
 import { crc32 } from '@circlet/shared/hash/crc32.ts';
 import { CONDITION_TAGS_MAX, type ReceiptTerms } from '@circlet/shared/protocol/coordinator-node/atomic.ts';
+import type { TransactionStep, Turn } from '@circlet/shared/protocol/coordinator-node/transaction-step.ts';
+import type { FullKey } from '@circlet/shared/ring/key.ts';
 import { decodeBody, encodeBody, NO_META } from '../request/body.ts';
 import type { Command } from '../rpc/operation.ts';
-import type { AtomicAction, AtomicCondition, AtomicRequest, RequestIdentity } from './contract.ts';
+import type { AtomicAction, AtomicCondition, RequestIdentity, StepAction } from './contract.ts';
 import { tagsIn } from './etag.ts';
+import { NO_WRITER, type Writer } from './lanes.ts';
+import type { Scope } from './scope.ts';
 
-/** `lane` and `number` identify a write without an Idempotency-Key. Numbers must grow within a lane. */
 export function commandOf(
-  { key, action, atMs, timeoutMs }: AtomicRequest,
-  lane: number,
-  number: number,
+  { atMs, timeoutMs }: Scope,
+  key: FullKey,
+  action: AtomicAction | StepAction,
+  { identity, lane, number }: Writer = NO_WRITER,
 ): Command {
   const write = action.kind === 'get' ? undefined : action;
-  const identity = write?.identity;
   const { condition, tags, ifRevision } = conditionFieldsOf(write?.condition);
   const payload = payloadOf(action);
   return {
@@ -40,6 +43,35 @@ export function commandOf(
   };
 }
 
+export interface StepFields {
+  /** For a prepare. */
+  readonly action?: StepAction | { readonly kind: 'check'; readonly condition: AtomicCondition | undefined };
+  readonly writer?: Writer;
+  readonly turn?: Turn | undefined;
+}
+
+/** A check is sent as a get with a condition, and every step but a prepare as a plain get. */
+export function commandOfStep(
+  scope: Scope,
+  key: FullKey,
+  step: TransactionStep,
+  fields: StepFields,
+): Command {
+  const { action, writer, turn } = fields;
+  if (action !== undefined && action.kind !== 'check')
+    return { ...commandOf(scope, key, action, writer), step, turn };
+  return {
+    ...commandOf(scope, key, { kind: 'get' }, writer),
+    ...conditionFieldsOf(action?.condition),
+    step,
+    turn,
+  };
+}
+
+export function isRead({ action, step }: Command): boolean {
+  return action === 'get' && step === undefined;
+}
+
 export function conditionFieldsOf(condition: AtomicCondition | undefined): ConditionFields {
   return {
     condition: conditionName(condition),
@@ -59,7 +91,7 @@ function termsFor({ sequence, retryForMs }: RequestIdentity, timeoutMs: number):
   return { isNumbered: sequence !== undefined, lifetimeMs };
 }
 
-function payloadOf(action: AtomicAction): Uint8Array {
+function payloadOf(action: AtomicAction | StepAction): Uint8Array {
   if (action.kind === 'put') return action.body;
   if (action.kind !== 'patch') return NO_PAYLOAD;
   return encodeBody({ contentType: 'application/json', meta: NO_META, value: action.patch });

@@ -1,150 +1,121 @@
+import { must } from '@circlet/shared/assert.ts';
 import type { ProposeReply } from '@circlet/shared/protocol/coordinator-node/atomic.ts';
-import { positionOf, prefixOf } from '@circlet/shared/ring/position.ts';
-import type { Failure, Quorum } from '../client.ts';
+import { positionOf } from '@circlet/shared/ring/position.ts';
+import { callback, caught, Failed, type Flow } from '../flow/flow.ts';
 import type { ActiveRequests } from '../request/active-requests.ts';
+import { tracedFor } from '../request/origin.ts';
+import { majorityOfOwners } from '../request/quorum.ts';
 import type { Command } from '../rpc/operation.ts';
 import type { Operations } from '../rpc/operations.ts';
 import type { OperationSubject, StepLabel } from '../rpc/report.ts';
-import { commandOf, endsTransaction } from './command.ts';
-import { ConsensusOperation, type ConsensusResult } from './consensus.ts';
-import type { AtomicRequest } from './contract.ts';
+import type { Step } from '../step.ts';
+import { endsTransaction, isRead } from './command.ts';
+import { type Chosen, ConsensusOperation, type ConsensusReport, type Suspension } from './consensus.ts';
 import type { KnownLeads } from './known-leads.ts';
-import type { Lanes } from './lanes.ts';
+import type { Scope } from './scope.ts';
 
 /** What the runs of one coordinator share. */
-export interface RunEnv {
+export interface ConsensusEnv {
+  readonly step: Step;
   readonly operations: Operations;
   readonly requests: ActiveRequests;
-  readonly lanes: Lanes;
   readonly knownLeads: KnownLeads;
-  /** Waits until the intent that has blocked a write is gone. */
-  waitForIntent(run: RunOptions, reply: ProposeReply, done: (failure: Failure | undefined) => void): void;
 }
 
-/** A step of a transaction, which brings its own command. */
-export interface StepRun {
-  readonly command: Command;
-  readonly label: StepLabel | undefined;
-}
-
-export interface RunOptions {
-  readonly id: number;
-  readonly request: AtomicRequest;
-  readonly quorum: Quorum;
-  readonly deadlineMs: number;
-  readonly step: StepRun | undefined;
-  readonly done: (result: ConsensusResult) => void;
-}
-
-/**
- * Gives one {@link ConsensusOperation} the lane and the memory that it needs, and takes them back.
- *
- *    queued --memory reserved--> running --all have voted, or it failed--> over
- *                                 ^   \--the row is larger than expected, or has an intent--> waiting
- *                                 \------------------------memory reserved--------------------/
- */
+/** Runs one {@link ConsensusOperation} as a flow, and gives it the memory that it needs. */
 export class ConsensusRun {
-  private phase: 'queued' | 'running' | 'waiting' | 'over' = 'queued';
-  private readonly env: RunEnv;
-  private readonly options: RunOptions;
+  private readonly env: ConsensusEnv;
+  private readonly scope: Scope;
+  private readonly command: Command;
   private readonly operation: ConsensusOperation;
   private readonly subject: OperationSubject;
-  private readonly prefix: number;
-  /** Undefined for a get, and for a write whose Idempotency-Key identifies its writer. */
-  private readonly lane: number | undefined;
+  private hasBegun = false;
   private release: (() => void) | undefined;
+  private resumeFlow: ((result: Chosen | Suspension | Failed) => void) | undefined;
 
-  constructor(env: RunEnv, options: RunOptions) {
-    const { id, request, quorum, deadlineMs, step } = options;
-    const { key, action } = request;
-    const position = positionOf(key);
+  constructor(env: ConsensusEnv, scope: Scope, command: Command, label: StepLabel | undefined) {
+    const { key } = command;
+    const quorum = majorityOfOwners(env.operations.ring.topology.replicas, scope.timeoutMs);
     this.env = env;
-    this.options = options;
-    this.subject = { does: action.kind === 'get' ? 'read' : 'write', key, quorum, step: step?.label };
-    this.prefix = prefixOf(position);
-    const needsLane = action.kind !== 'get' && action.identity === undefined && step === undefined;
-    this.lane = needsLane ? env.lanes.take(this.prefix) : undefined;
+    this.scope = scope;
+    this.command = command;
+    this.subject = { does: isRead(command) ? 'read' : 'write', key, quorum, step: label };
     this.operation = new ConsensusOperation({
-      id,
+      id: env.step.nextId(),
       key,
-      position,
-      command: step?.command ?? commandOf(request, this.lane ?? 0, id),
+      position: positionOf(key),
+      command,
       quorum,
-      deadlineMs,
+      deadlineMs: scope.deadlineMs,
       knownLeads: env.knownLeads,
-      tracedFor: request.isTraced === true ? request.id : undefined,
-      onOversize: (bytes) => this.grow(bytes),
-      onBlocked: (reply) => this.waitForIntent(reply),
-      done: (result) => this.answer(result),
+      tracedFor: tracedFor(scope.origin),
+      report: (report) => this.onReport(report),
     });
   }
 
-  begin(): void {
-    this.reserve(this.env.operations.largeKeys.bytesOf(this.subject.key));
+  /**
+   * One operation lasts through all waits, because it alone knows which of its proposals may still arrive. A new one would
+   * report "nothing was written" while a lead is about to apply the first.
+   */
+  *decide(waitForIntent: (blocked: ProposeReply) => Flow<void>): Flow<Chosen> {
+    let report = yield* this.proceed();
+    while (report.kind !== 'chosen') {
+      const waited = report.kind === 'blocked' ? yield* caught(waitForIntent(report.reply)) : undefined;
+      report = yield* waited instanceof Failed ? this.giveUp(waited) : this.proceed();
+    }
+    return report;
   }
 
-  private grow(rowBytes: number): void {
-    this.phase = 'waiting';
-    this.env.operations.largeKeys.learn(this.subject.key, rowBytes);
-    this.releaseMemory();
-    this.reserve(rowBytes);
+  /** Begins or resumes the operation once there is memory. Every replica is sent the whole row, however small the command. */
+  private proceed(): Flow<Chosen | Suspension> {
+    const { command, operation } = this;
+    const { operations, requests } = this.env;
+    const rowBytes = operations.largeKeys.bytesOf(command.key);
+    const own = command.key.length + command.payload.length;
+    const transfer = {
+      bytes: command.action === 'put' ? Math.max(own, rowBytes ?? 0) : own + (rowBytes ?? 0),
+      deadlineMs: this.scope.deadlineMs,
+      start: (release: () => void) => this.onReserved(rowBytes, release),
+      refuse: () => operation.refuse(operations),
+    };
+    return this.nextReport(() => requests.reserve(transfer, endsTransaction(command)));
   }
 
-  /** The write keeps its lane and its number, so that an earlier proposal that arrives late still counts once. */
-  private waitForIntent(reply: ProposeReply): void {
-    this.phase = 'waiting';
-    this.releaseMemory();
-    this.env.waitForIntent(this.options, reply, (failure) => {
-      if (this.phase === 'over') return;
-      if (failure === undefined) this.begin();
-      else this.operation.giveUp(this.env.operations, failure);
+  private giveUp({ failure }: Failed): Flow<Chosen | Suspension> {
+    return this.nextReport(() => this.operation.giveUp(this.env.operations, failure));
+  }
+
+  private nextReport(cause: () => void): Flow<Chosen | Suspension> {
+    return callback<Chosen | Suspension>((done) => {
+      this.resumeFlow = done;
+      cause();
     });
-  }
-
-  /** Every replica is sent the whole row, however small the operation. */
-  private reserve(rowBytes: number | undefined): void {
-    const { request, deadlineMs, step } = this.options;
-    const own = bytesOf(request);
-    this.env.requests.reserve(
-      {
-        bytes: request.action.kind === 'put' ? Math.max(own, rowBytes ?? 0) : own + (rowBytes ?? 0),
-        deadlineMs,
-        start: (release) => this.onReserved(rowBytes, release),
-        refuse: () => this.operation.refuse(this.env.operations),
-      },
-      step !== undefined && endsTransaction(step.command),
-    );
   }
 
   private onReserved(rowBytes: number | undefined, release: () => void): void {
-    const { phase, operation, env } = this;
-    if (phase === 'over') {
-      release();
-      return;
-    }
-    this.phase = 'running';
+    const { operation, env, hasBegun } = this;
     this.release = release;
+    this.hasBegun = true;
     // Leave room for growth, as a read does.
     if (rowBytes !== undefined) operation.allowance = 2 * rowBytes;
-    if (phase === 'queued')
-      env.requests.start(operation, this.subject, () => this.end(), this.options.request.traceBuffer);
-    else operation.resume(env.operations);
+    if (hasBegun) operation.resume(env.operations);
+    else env.requests.start(this.scope.origin, operation, this.subject, () => this.releaseMemory());
   }
 
-  private answer(result: ConsensusResult): void {
+  private onReport(report: ConsensusReport): void {
     const { operation, subject } = this;
-    const { lanes, requests } = this.env;
-    if (this.lane !== undefined) lanes.release(this.prefix, this.lane);
-    if (result.kind === 'chosen' && operation.allowance !== undefined)
-      requests.correctSizeEstimate(subject.key, operation.allowance / 2, result.reply.state.length);
-    const code = result.kind === 'chosen' ? 'met' : result.failure.code;
-    if (this.phase !== 'queued') requests.recordResult(this.options.request, operation, subject, code);
-    this.options.done(result);
-  }
-
-  private end(): void {
-    this.phase = 'over';
-    this.releaseMemory();
+    const { operations, requests } = this.env;
+    const resumeFlow = must(this.resumeFlow, 'a suspended operation reports nothing');
+    this.resumeFlow = undefined;
+    if (report.kind === 'oversize') operations.largeKeys.learn(subject.key, report.bytes);
+    if (report.kind === 'chosen' && operation.allowance !== undefined)
+      requests.correctSizeEstimate(subject.key, operation.allowance / 2, report.reply.state.length);
+    if (report.kind === 'oversize' || report.kind === 'blocked') this.releaseMemory();
+    else if (this.hasBegun) {
+      const code = report.kind === 'chosen' ? 'met' : report.failure.code;
+      requests.recordResult(this.scope.origin, operation, subject, code);
+    }
+    resumeFlow(report.kind === 'failed' ? new Failed(report.failure) : report);
   }
 
   private releaseMemory(): void {
@@ -152,9 +123,4 @@ export class ConsensusRun {
     this.release = undefined;
     release?.();
   }
-}
-
-export function bytesOf({ key, action }: AtomicRequest): number {
-  if (action.kind === 'put') return key.length + action.body.length;
-  return key.length + (action.kind === 'patch' ? action.patch.length : 0);
 }

@@ -12,15 +12,26 @@ import { OwnerWait, replicasOf } from '../rpc/owner-wait.ts';
 import { needsBusyOwner } from '../write/backpressure.ts';
 import { nodeTimeoutMs } from '../write/node-timeout.ts';
 import { NO_PREFERENCES } from '../write/placement.ts';
-import { endsTransaction } from './command.ts';
+import { endsTransaction, isRead } from './command.ts';
 import { clockFor } from './expiry-clock.ts';
 import type { KnownLeads } from './known-leads.ts';
 import { Proposals } from './proposals.ts';
 import { Votes, votersOf } from './votes.ts';
 
-export type ConsensusResult =
-  | { readonly kind: 'chosen'; readonly reply: ProposeReply; readonly isReplay: boolean }
-  | { readonly kind: 'failed'; readonly failure: Failure };
+export interface Chosen {
+  readonly kind: 'chosen';
+  readonly reply: ProposeReply;
+  readonly isReplay: boolean;
+}
+
+/** Why an operation cannot go on by itself. It then waits for `resume`, `refuse` or `giveUp`. */
+export type Suspension =
+  /** The row is larger than the allowance. */
+  | { readonly kind: 'oversize'; readonly bytes: number }
+  /** A transaction holds the key of a write. */
+  | { readonly kind: 'blocked'; readonly reply: ProposeReply };
+
+export type ConsensusReport = Chosen | Suspension | { readonly kind: 'failed'; readonly failure: Failure };
 
 export interface ConsensusOptions {
   readonly id: number;
@@ -32,11 +43,8 @@ export interface ConsensusOptions {
   readonly deadlineMs: number;
   readonly knownLeads: KnownLeads;
   readonly tracedFor: number | undefined;
-  /** Called when a row exceeds the allowance. The operation then waits for `resume` or `refuse`. */
-  readonly onOversize: (bytes: number) => void;
-  /** Called when a transaction holds the key of a write. The operation then waits for `resume` or `giveUp`. */
-  readonly onBlocked: (reply: ProposeReply) => void;
-  readonly done: (result: ConsensusResult) => void;
+  /** Called once after `begin`, and once after each call that ends a suspension. */
+  readonly report: (report: ConsensusReport) => void;
 }
 
 /** The longest wait after being outbid. It starts at a few milliseconds and doubles. */
@@ -47,7 +55,7 @@ const BROKEN_LEADS_MAX = 2;
 /**
  * Runs one operation on an atomic key through its lead, by CASPaxos (rules 26 to 31).
  *
- *    deciding --a majority has voted--> answered --all have voted--> over
+ *    suspended <--> deciding --a majority has voted--> answered --all have voted--> over
  *
  * While it is deciding, it goes round this loop. It has `votes` exactly while they are being cast.
  *
@@ -63,8 +71,8 @@ export class ConsensusOperation implements Operation {
   readonly id: number;
   readonly tracedFor: number | undefined;
   allowance: number | undefined;
-  /** It only moves forward. The client gets its one result when it leaves `deciding`. */
-  private phase: 'deciding' | 'answered' | 'over' = 'deciding';
+  /** The client gets its one result when it becomes `answered`. */
+  private phase: 'deciding' | 'suspended' | 'answered' | 'over' = 'deciding';
   private readonly options: ConsensusOptions;
   /** A majority of the current N. */
   private quorum: Quorum;
@@ -83,8 +91,6 @@ export class ConsensusOperation implements Operation {
   private timesOutbid = 0;
   /** Set while the operation waits before it proposes again. */
   private isPaused = false;
-  /** Set from `onOversize` or `onBlocked` until `resume`. No proposal is sent meanwhile. */
-  private isSuspended = false;
   /** A lead has found a receipt that no proposal of this operation can have left. */
   private isReplay = false;
 
@@ -100,6 +106,7 @@ export class ConsensusOperation implements Operation {
     this.preferences = env.preferences(vnodeOf(this.options.position, env.ring.vnodes));
     this.quorum = quorumFor(this.options.quorum, env.ring.topology.replicas);
     this.wait.reset(env);
+    if (this.phase === 'suspended') return;
     const isUntried = this.proposals.outcome === 'none' && !endsTransaction(this.options.command);
     if (isUntried && needsBusyOwner(env, this.preferences.owners, this.quorum.w)) this.refuse(env);
     else this.propose(env);
@@ -107,7 +114,7 @@ export class ConsensusOperation implements Operation {
 
   /** Votes count only within one epoch, because the owners and their disks may differ in the next. */
   restart(env: OperationEnv): void {
-    if (this.phase !== 'deciding') {
+    if (this.isAnswered) {
       this.end(env);
       return;
     }
@@ -117,9 +124,10 @@ export class ConsensusOperation implements Operation {
     this.begin(env);
   }
 
-  /** Continues after `onOversize` or `onBlocked`, with memory reserved for the row. */
+  /** Continues after a suspension, with memory reserved for the row. */
   resume(env: OperationEnv): void {
-    this.isSuspended = false;
+    assert(this.phase === 'suspended', 'only a suspended operation resumes');
+    this.phase = 'deciding';
     // Not at once: the memory may have come from an operation that ended with its epoch, before this one restarts.
     this.retryAfter(env, 0);
   }
@@ -142,7 +150,7 @@ export class ConsensusOperation implements Operation {
     else if (reply.kind === 'proposeReply' || reply.kind === 'stepReply')
       this.onProposeReply(env, node, requestId, reply);
     else if (reply.kind === 'voteReply') this.onVoteReply(env, node, requestId, reply);
-    else if (reply.kind === 'oversize') this.onOversize(env, requestId, reply.bytes);
+    else if (reply.kind === 'oversize') this.onOversize(requestId, reply.bytes);
   }
 
   onFailure(env: OperationEnv, node: string, requestId: number, failure: RequestFailure): void {
@@ -169,7 +177,7 @@ export class ConsensusOperation implements Operation {
   }
 
   onTimer(env: OperationEnv): void {
-    if (this.phase === 'over') return;
+    if (this.phase === 'over' || this.phase === 'suspended') return;
     const { votes } = this;
     const { open } = this.proposals;
     if (this.phase === 'answered' || env.nowMs >= this.options.deadlineMs) {
@@ -222,11 +230,12 @@ export class ConsensusOperation implements Operation {
     promised?: { readonly lead: string; readonly bid: Bid | undefined },
   ): void {
     if (this.phase === 'over') return;
+    assert(this.phase === 'deciding', 'a suspended or answered operation proposes nothing');
     const { quorum } = this;
     const { command, deadlineMs } = this.options;
     this.votes = undefined;
     this.isPaused = false;
-    if (this.isSuspended || env.nowMs >= deadlineMs) {
+    if (env.nowMs >= deadlineMs) {
       env.wake(this, deadlineMs);
       return;
     }
@@ -357,12 +366,17 @@ export class ConsensusOperation implements Operation {
     this.evaluate(env, votes);
   }
 
-  private onOversize(env: OperationEnv, requestId: number, bytes: number): void {
+  private onOversize(requestId: number, bytes: number): void {
     if (this.votes?.has(requestId) !== true && this.proposals.settle(requestId, false) === undefined) return;
     this.proposals.abandonAll();
-    this.isSuspended = true;
-    this.propose(env);
-    this.options.onOversize(bytes);
+    this.suspend({ kind: 'oversize', bytes });
+  }
+
+  private suspend(suspension: Suspension): void {
+    this.phase = 'suspended';
+    this.votes = undefined;
+    this.isPaused = false;
+    this.options.report(suspension);
   }
 
   // ---- the votes ----
@@ -415,9 +429,7 @@ export class ConsensusOperation implements Operation {
         return;
       }
       if (votes.proposed.verdict === 'blocked' && this.options.command.step === undefined) {
-        this.isSuspended = true;
-        this.propose(env);
-        this.options.onBlocked(votes.proposed);
+        this.suspend({ kind: 'blocked', reply: votes.proposed });
         return;
       }
       this.answer(env, votes);
@@ -428,14 +440,14 @@ export class ConsensusOperation implements Operation {
   // ---- completion ----
 
   private answer(env: OperationEnv, { lead, proposed }: Votes): void {
-    const { knownLeads, position, done } = this.options;
+    const { knownLeads, position, report } = this.options;
     knownLeads.learn(prefixOf(position), env.ring.topology.epoch, lead, this.preferences.lead);
     if (!this.isFinal(proposed)) {
       this.failForQuorum(env, 'timeout');
       return;
     }
     this.phase = 'answered';
-    done({ kind: 'chosen', reply: proposed, isReplay: this.isReplay });
+    report({ kind: 'chosen', reply: proposed, isReplay: this.isReplay });
   }
 
   /** A refusal tells the client that the operation has no effect, which another attempt must not contradict. */
@@ -450,8 +462,11 @@ export class ConsensusOperation implements Operation {
   }
 
   private get outcome(): Outcome | undefined {
-    const { action, step } = this.options.command;
-    return action === 'get' && step === undefined ? undefined : this.proposals.outcome;
+    return isRead(this.options.command) ? undefined : this.proposals.outcome;
+  }
+
+  private get isAnswered(): boolean {
+    return this.phase === 'answered' || this.phase === 'over';
   }
 
   private pause(): void {
@@ -486,9 +501,9 @@ export class ConsensusOperation implements Operation {
   }
 
   private fail(env: OperationEnv, failure: Failure): void {
-    if (this.phase === 'deciding') {
+    if (!this.isAnswered) {
       this.phase = 'answered';
-      this.options.done({ kind: 'failed', failure });
+      this.options.report({ kind: 'failed', failure });
     }
     this.end(env);
   }

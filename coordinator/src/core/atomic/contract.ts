@@ -1,27 +1,26 @@
 import type { TtlCondition } from '@circlet/shared/protocol/coordinator-node/atomic.ts';
 import type { FullKey } from '@circlet/shared/ring/key.ts';
 import type { Condition, Failure } from '../client.ts';
+import type { RequestOrigin } from '../request/origin.ts';
 import type { OperationReport } from '../rpc/report.ts';
-import type { TraceBuffer } from '../rpc/trace-buffer.ts';
 
 /** A linearizable operation on one atomic key. It needs a majority of N among the key's owners. */
-export interface AtomicRequest {
-  /** Unique within this process. The response carries the same id. */
-  readonly id: number;
+export interface AtomicRequest extends RequestOrigin {
   /** Built by `atomicKey`. */
   readonly key: FullKey;
   readonly action: AtomicAction;
   /** The time of the request, in whole milliseconds since 1970. A TTL starts then, and expiry is judged by it. */
   readonly atMs: number;
   readonly timeoutMs: number;
-  /** The response includes operation reports. A request that fails for lack of replicas gets them anyway. */
-  readonly isExplained?: boolean;
-  /** The machine emits an event for each thing that the request's operations do. */
-  readonly isTraced?: boolean;
-  readonly traceBuffer?: TraceBuffer | undefined;
 }
 
-export type AtomicAction = { readonly kind: 'get' } | AtomicPut | AtomicDelete | AtomicPatch | AtomicTouch;
+export type AtomicAction = { readonly kind: 'get' } | AtomicWriteAction;
+export type AtomicWriteAction = AtomicPut | AtomicDelete | AtomicPatch | AtomicTouch;
+/** A write within a transaction, which has one identity for all. */
+export type StepAction =
+  | Omit<AtomicPut, 'identity'>
+  | Omit<AtomicPatch, 'identity'>
+  | Omit<AtomicDelete, 'identity'>;
 
 /** A revision, like a tag, matches only a live value. */
 export type AtomicCondition = Condition | { readonly kind: 'revision'; readonly revision: bigint };

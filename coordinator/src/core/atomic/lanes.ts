@@ -1,3 +1,17 @@
+import type { FullKey } from '@circlet/shared/ring/key.ts';
+import { positionOf, prefixOf } from '@circlet/shared/ring/position.ts';
+import type { Flow } from '../flow/flow.ts';
+import type { RequestIdentity } from './contract.ts';
+
+/** Identifies a write in its key's receipts: by the client's identity, or else by a lane and a number (rule 29). */
+export interface Writer {
+  readonly identity: RequestIdentity | undefined;
+  readonly lane: number;
+  readonly number: number;
+}
+
+export const NO_WRITER: Writer = { identity: undefined, lane: 0, number: 0 };
+
 /**
  * Assigns lanes to writes without an Idempotency-Key. A lane is a writer with one request at a time on a key,
  * and so has one receipt there (rule 29). Each write takes the lowest free lane, so a key has as many of this
@@ -6,22 +20,26 @@
 export class Lanes {
   /** By the ring prefix of the key. Keys that share a prefix only skip some lanes. */
   private readonly taken = new Map<number, boolean[]>();
+  /** Numbers must grow within a lane, or the lead would take a write for a late retry of an earlier one. */
+  private lastNumber = 0;
 
-  take(prefix: number): number {
-    const lanes = this.taken.get(prefix);
-    if (lanes === undefined) {
-      this.taken.set(prefix, [true]);
-      return 0;
-    }
-    const free = lanes.indexOf(false);
-    const lane = free < 0 ? lanes.length : free;
-    lanes[lane] = true;
-    return lane;
-  }
-
-  release(prefix: number, lane: number): void {
+  /** Runs a write as the client's writer, or else in a lane of the key. */
+  *asWriter<T>(
+    key: FullKey,
+    identity: RequestIdentity | undefined,
+    write: (writer: Writer) => Flow<T>,
+  ): Flow<T> {
+    if (identity !== undefined) return yield* write({ identity, lane: 0, number: 0 });
+    const prefix = prefixOf(positionOf(key));
     const lanes = this.taken.get(prefix) ?? [];
-    lanes[lane] = false;
-    if (!lanes.includes(true)) this.taken.delete(prefix);
+    const lane = lanes.includes(false) ? lanes.indexOf(false) : lanes.length;
+    lanes[lane] = true;
+    this.taken.set(prefix, lanes);
+    try {
+      return yield* write({ identity, lane, number: ++this.lastNumber });
+    } finally {
+      lanes[lane] = false;
+      if (!lanes.includes(true)) this.taken.delete(prefix);
+    }
   }
 }

@@ -5,13 +5,11 @@ import type { KeyState } from '@circlet/shared/causality/key-state.ts';
 import { decodeState } from '@circlet/shared/causality/state-codec.ts';
 import { DecodeError } from '@circlet/shared/codec/bytes.ts';
 import type { Propose, ProposeReply } from '@circlet/shared/protocol/coordinator-node/atomic.ts';
-import type { Failure } from '../client.ts';
 import type { AtomicFailure, AtomicResult, AtomicValue } from './contract.ts';
 import { etagOfTag } from './etag.ts';
 
 /** A value that was chosen, and the state that it was taken from. */
 export interface RegisterRead {
-  readonly kind: 'chosen';
   readonly value: RegisterValue;
   readonly state: KeyState;
 }
@@ -22,15 +20,10 @@ export interface Voted extends RegisterRead {
   readonly isReplay: boolean;
 }
 
-export interface Unavailable {
-  readonly kind: 'failed';
-  readonly failure: Failure;
-}
-
 /** Throws DecodeError if the value is corrupt. */
 export function decodeVerdict(reply: ProposeReply, isReplay: boolean, generation: string): Voted {
   const state = decodeState(reply.state);
-  return { kind: 'chosen', value: valueOf(registerOf(state, generation)), state, reply, isReplay };
+  return { value: valueOf(registerOf(state, generation)), state, reply, isReplay };
 }
 
 /** Converts the verdict on a write. Throws DecodeError if it makes no sense. */
@@ -78,6 +71,11 @@ export function resultOfRead(value: RegisterValue): AtomicResult {
 
 export function failed(failure: AtomicFailure): AtomicResult {
   return { kind: 'failed', failure };
+}
+
+/** A read has no outcome, even if it has failed in a step that writes. */
+export function withoutOutcome<F extends { readonly code: string }>(failure: F): F {
+  return 'outcome' in failure ? { ...failure, outcome: undefined } : failure;
 }
 
 function refused(failure: AtomicFailure, { receipt }: ProposeReply): AtomicResult {

@@ -1,7 +1,7 @@
 import { knowsWrite } from '@circlet/shared/causality/key-state.ts';
 import type { IntentOf } from '../client.ts';
 import type { ClientResponse } from '../responses.ts';
-import type { Flow } from '../request/flow.ts';
+import type { Flow } from '../flow/flow.ts';
 import { checkCondition, finishRetry } from '../request/precondition.ts';
 import type { WriteRun } from '../request/run.ts';
 import { atLeastFor, withKeptTtl } from './keep-ttl.ts';

@@ -2,8 +2,8 @@ import { unreachable } from '@circlet/shared/assert.ts';
 import { emptyContext } from '@circlet/shared/causality/context.ts';
 import type { TouchRequest, WriteRequest } from '../client.ts';
 import type { ClientResponse } from '../responses.ts';
-import { Failed, type Flow } from '../request/flow.ts';
-import { type FlowEnv, Run, type WriteRun } from '../request/run.ts';
+import { caught, Failed, type Flow } from '../flow/flow.ts';
+import { type RunEnv, Run, type WriteRun } from '../request/run.ts';
 import { blindDelete } from './blind-delete.ts';
 import { conditional } from './conditional.ts';
 import { keepTtl } from './keep-ttl.ts';
@@ -12,15 +12,13 @@ import { replace } from './replace.ts';
 import { touch } from './touch.ts';
 
 /** Runs a write request from its first step to its response. */
-export function* flowOf(env: FlowEnv, request: WriteRequest | TouchRequest): Flow<ClientResponse> {
+export function* flowOf(env: RunEnv, request: WriteRequest | TouchRequest): Flow<ClientResponse> {
   const run = new Run(env, request);
-  let response: ClientResponse;
-  try {
-    response = yield* request.kind === 'touch' ? touch(run as Run<TouchRequest>) : write(run as WriteRun);
-  } catch (error) {
-    if (!(error instanceof Failed)) throw error;
-    response = { kind: 'failed', failure: error.failure };
-  }
+  const flow = request.kind === 'touch' ? touch(run as Run<TouchRequest>) : write(run as WriteRun);
+  const result = yield* caught(flow);
+  let response: ClientResponse =
+    result instanceof Failed ? { kind: 'failed', failure: result.failure } : result;
+  if (run.mayHaveDuplicateAttempt) response = { ...response, mayHaveDuplicateAttempt: true };
   // Only an `lww` write can lose to a value that its read has missed.
   return run.isDegraded && request.kind === 'write' && request.isLww
     ? { ...response, isDegraded: true }

@@ -3,7 +3,7 @@ import { knowsWrite, type WriteId } from '@circlet/shared/causality/key-state.ts
 import { endOf, exactTtl, expiryOf } from '@circlet/shared/causality/ttl.ts';
 import type { NewWrite, ReadResult, WriteRequest } from '../client.ts';
 import type { ClientResponse } from '../responses.ts';
-import type { Flow } from '../request/flow.ts';
+import type { Flow } from '../flow/flow.ts';
 import type { WriteRun } from '../request/run.ts';
 
 /** A plain put with `Circlet-TTL: keep`. The other kinds take the expiry from the read that they make anyway. */

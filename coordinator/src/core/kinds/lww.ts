@@ -2,7 +2,7 @@ import { emptyContext } from '@circlet/shared/causality/context.ts';
 import { findWrite, knowsWrite } from '@circlet/shared/causality/key-state.ts';
 import type { IntentOf, NewWrite, Quorum, ReadResult } from '../client.ts';
 import type { ClientResponse } from '../responses.ts';
-import { attempt, Failed, type Flow } from '../request/flow.ts';
+import { caught, Failed, type Flow } from '../flow/flow.ts';
 import { contextOfLosers, lastWritten, laterThan, touchOfSpared } from '../request/last-write.ts';
 import { checkCondition, finishRetry } from '../request/precondition.ts';
 import { beforeOverwrite, fromOwners, withTimeout } from '../request/quorum.ts';
@@ -52,7 +52,7 @@ export function* lwwOverwrite(run: WriteRun, put: NewWrite, isRequested: boolean
     const losers = replaces ? contextOfLosers(read, write, isWhole) : undefined;
     // Another attempt at a retryable write may not replace what this one does.
     const winner = laterThan(read, write, write.keyed ? undefined : losers);
-    const response = yield* attempt(run.write(winner, losers ?? emptyContext));
+    const response = yield* caught(run.write(winner, losers ?? emptyContext));
     if (!(response instanceof Failed)) {
       if (replaces && !(isWhole && losers !== undefined)) yield* expireSpared(run, majority, read, winner);
       return { ...response, ...remarksOnRetry(run, write, read), maySpareValues: write.keyed };
@@ -67,7 +67,7 @@ export function* lwwOverwrite(run: WriteRun, put: NewWrite, isRequested: boolean
 function* readAllOwners(run: WriteRun, majority: Quorum): Flow<ReadResult | undefined> {
   if (run.leftMs < 2 * ALL_OWNERS_MS || !run.env.isAllOnOwners()) return undefined;
   const all = fromOwners({ ...majority, r: run.env.replicas(), levels: { r: 'all' } });
-  const read = yield* attempt(run.read(withTimeout(all, ALL_OWNERS_MS)));
+  const read = yield* caught(run.read(withTimeout(all, ALL_OWNERS_MS)));
   return read instanceof Failed ? undefined : read;
 }
 
@@ -75,7 +75,7 @@ function* readAllOwners(run: WriteRun, majority: Quorum): Flow<ReadResult | unde
 function* expireSpared(run: WriteRun, majority: Quorum, read: ReadResult, put: NewWrite): Flow<void> {
   const spared = touchOfSpared(read, put);
   if (spared === undefined) return;
-  yield* attempt(
+  yield* caught(
     setExpiry(run, { ...majority, withoutOwners: 'degrade' }, { ...spared, chosenMs: run.elapsedMs }),
   );
 }

@@ -1,6 +1,6 @@
 import { isAtLeast } from '@circlet/shared/causality/context.ts';
 import type { Condition, Quorum, ReadResult } from '../client.ts';
-import type { Flow } from '../request/flow.ts';
+import type { Flow } from '../flow/flow.ts';
 import { hasValue } from '../request/precondition.ts';
 import type { WriteRun } from '../request/run.ts';
 import { atLeastFor } from './keep-ttl.ts';

@@ -1,7 +1,7 @@
 import { usedMarker } from '@circlet/shared/causality/used-ids.ts';
 import type { IntentOf, Quorum } from '../client.ts';
 import type { ClientResponse } from '../responses.ts';
-import { Failed, type Flow } from '../request/flow.ts';
+import { Failed, type Flow } from '../flow/flow.ts';
 import { checkCondition } from '../request/precondition.ts';
 import { beforeOverwrite } from '../request/quorum.ts';
 import type { WriteRun } from '../request/run.ts';

@@ -3,7 +3,7 @@ import type { WriteId } from '@circlet/shared/causality/key-state.ts';
 import { CLOCK_ERROR_MS } from '@circlet/shared/protocol/limits.ts';
 import type { Quorum, ReadResult, TouchRequest } from '../client.ts';
 import type { ClientResponse } from '../responses.ts';
-import { Failed, type Flow } from '../request/flow.ts';
+import { Failed, type Flow } from '../flow/flow.ts';
 import { needsOwnersToBeAbsent } from '../request/precondition.ts';
 import { fromOwners } from '../request/quorum.ts';
 import type { Run } from '../request/run.ts';

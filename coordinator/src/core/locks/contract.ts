@@ -1,18 +1,14 @@
 import type { FullKey } from '@circlet/shared/ring/key.ts';
 import type { AtomicFailure } from '../atomic/contract.ts';
-import type { TraceBuffer } from '../rpc/trace-buffer.ts';
+import type { RequestOrigin } from '../request/origin.ts';
 
 /** A request of `/v1/locks`. It gets one response. */
-export interface LockRequest<Action extends LockAction = LockAction> {
-  /** Positive, and unique within this process. The response carries the same id. */
-  readonly id: number;
+export interface LockRequest extends RequestOrigin {
   /** Built by `atomicKey`. */
   readonly key: FullKey;
-  readonly action: Action;
+  readonly action: LockAction;
   /** The time of the request, in whole milliseconds since 1970. */
   readonly atMs: number;
-  readonly isTraced?: boolean;
-  readonly traceBuffer?: TraceBuffer | undefined;
 }
 
 export type LockAction = Acquire | OwnerAction;

@@ -1,26 +1,42 @@
 import type { FullKey } from '@circlet/shared/ring/key.ts';
-import type { AtomicOutcome } from '../atomic/atomic-executor.ts';
-import type { AtomicRequest } from '../atomic/contract.ts';
+import type { AtomicAction, AtomicResult, AtomicValue } from '../atomic/contract.ts';
+import type { Scope } from '../atomic/scope.ts';
+import type { Scheduler } from '../flow/scheduler.ts';
+import type { Origin } from '../request/origin.ts';
 import type { Step } from '../step.ts';
 import type { WatchBatch } from '../watch/contract.ts';
-import type { TaskQueue } from '../watch/task-queue.ts';
-import type { LockAction, LockRequest, LockResponse } from './contract.ts';
+import type { LockAction, LockResponse } from './contract.ts';
+
+/** An operation on a lock's key or on its queue. */
+export interface KeyOperation extends Omit<Scope, 'deadlineMs'> {
+  readonly key: FullKey;
+  readonly action: AtomicAction;
+}
+
+export interface AtomicOutcome {
+  readonly result: AtomicResult;
+  /** What the key held after the operation. Undefined after a failure, unless that was a refused condition. */
+  readonly after: { readonly value: AtomicValue | undefined; readonly revision: bigint } | undefined;
+}
 
 /** What a lock needs of the coordinator. */
 export interface LockEnv {
   readonly step: Step;
-  readonly tasks: TaskQueue;
-  /** Runs an operation on an atomic key. `done` may be called at once. */
-  run(request: AtomicRequest, done: (outcome: AtomicOutcome) => void): void;
+  readonly scheduler: Scheduler;
+  run(operation: KeyOperation, done: (outcome: AtomicOutcome) => void): void;
   /** Watches a key, and returns the function that ends the watch. */
   follow(key: FullKey, atMs: number, onBatch: (batch: WatchBatch) => void): () => void;
-  respond(id: number, response: LockResponse): void;
+  respond(origin: Origin, response: LockResponse): void;
   /** Returns hex digits that no other call returns, in any process. */
   unique(): string;
 }
 
-/** A request that has no response yet. */
-export interface Pending<Action extends LockAction = LockAction> extends LockRequest<Action> {
+/** A request that has no response yet, or the lock's own release of a grant. */
+export interface Pending<Action extends LockAction = LockAction> {
+  readonly origin: Origin;
+  readonly action: Action;
+  /** In milliseconds since 1970. */
+  readonly atMs: number;
   /** By the monotonic clock. */
   readonly arrivedMs: number;
   /** How many operations on the lock's key had begun by then. */

@@ -7,12 +7,12 @@ import {
 } from '@circlet/shared/atomic/lock-format.ts';
 import { TIMEOUT_MS_DEFAULT } from '@circlet/shared/protocol/limits.ts';
 import type { FullKey } from '@circlet/shared/ring/key.ts';
-import type { AtomicOutcome } from '../atomic/atomic-executor.ts';
 import type { AtomicAction, AtomicFailure, AtomicWritten } from '../atomic/contract.ts';
 import { HEARTBEAT_RETRY_MS } from '../cluster/node-view.ts';
+import type { Origin } from '../request/origin.ts';
 import type { WatchBatch, WatchChange } from '../watch/contract.ts';
-import type { Grant, HolderValue, LockRequest, LockResult, OwnerAction } from './contract.ts';
-import { type LockEnv, type Pending, timeOf } from './env.ts';
+import type { Grant, HolderValue, LockAction, LockRequest, LockResult, OwnerAction } from './contract.ts';
+import { type AtomicOutcome, type LockEnv, type Pending, timeOf } from './env.ts';
 import { laterValue } from './holder-value.ts';
 import {
   type Free,
@@ -110,16 +110,24 @@ export class Lock {
   // ---- events, which only record what has happened ----
 
   add(request: LockRequest): void {
-    const { action } = request;
-    const arrivedMs = this.env.step.nowMs;
-    const pending = { ...request, arrivedMs, begunBefore: this.begun };
+    const { id, action, atMs } = request;
+    if (action.kind === 'acquire') this.waiters.add({ ...this.arrive(request, action, atMs), id });
+    else this.addOwnerRequest(this.arrive(request, action, atMs));
+  }
+
+  private arrive<Action extends LockAction>(origin: Origin, action: Action, atMs: number): Pending<Action> {
+    const pending = { origin, action, atMs, arrivedMs: this.env.step.nowMs, begunBefore: this.begun };
     this.latest = pending;
-    if (action.kind === 'acquire') this.waiters.add({ ...pending, action });
-    else this.ownerRequests.add({ ...pending, action });
+    this.env.scheduler.wake(this);
+    return pending;
+  }
+
+  private addOwnerRequest(request: OwnerRequest): void {
+    const { action, arrivedMs } = request;
+    this.ownerRequests.add(request);
     // The queue is read beside the key, and not after it.
     if (action.kind === 'release') this.queue.ensureView(arrivedMs - RECENT_MS);
     if (action.kind === 'giveUp') this.waiters.withdraw(action.contender);
-    this.env.tasks.add(this);
   }
 
   endWait(request: number, parting: Parting): void {
@@ -129,11 +137,11 @@ export class Lock {
     const isUndecided = this.waiters.arrived.has(waiter) || this.isTurnOf(waiter.action.contender);
     if (parting === 'timedOut' && isUndecided) return;
     this.waiters.end(waiter, { kind: 'held', by: holderOf(this.key) }, parting);
-    this.env.tasks.add(this);
+    this.env.scheduler.wake(this);
   }
 
   tick(): void {
-    const { step, tasks } = this.env;
+    const { step, scheduler } = this.env;
     this.waiters.forgetDeparted(step.nowMs);
     // Timers cannot be cancelled, so one is set only after the last tick before a wait ends.
     for (const waiter of this.waiters.all) {
@@ -144,7 +152,7 @@ export class Lock {
     // At a free key, the waiters ahead may leave at any moment.
     const ageMsMax = this.key.kind === 'free' ? RECENT_MS : REFRESH_MS;
     if (this.waiters.queued.size > 0) this.queue.ensureView(step.nowMs - ageMsMax);
-    tasks.add(this);
+    scheduler.wake(this);
   }
 
   private onBatch({ events, isCurrent }: WatchBatch): void {
@@ -152,7 +160,7 @@ export class Lock {
     const change = events.findLast((event) => event.kind === 'change');
     if (isInDoubt) this.report = 'outdated';
     else if (change !== undefined && this.report !== 'outdated') this.report = change.result;
-    this.env.tasks.add(this);
+    this.env.scheduler.wake(this);
   }
 
   // ---- the work that they cause ----
@@ -388,8 +396,7 @@ export class Lock {
 
   /** Releases a grant that no request is left to receive. */
   private takeBack(holder: string, etag: string): void {
-    const action = { kind: 'release', holder, etag } as const;
-    this.add({ id: -this.env.step.nextId(), key: this.name, action, atMs: this.atMs });
+    this.addOwnerRequest(this.arrive('internal', { kind: 'release', holder, etag }, this.atMs));
   }
 
   private renewal(
@@ -423,23 +430,15 @@ export class Lock {
     this.begun++;
     // A lease must not begin earlier than any of its requests is told.
     const atMs = Math.max(this.atMs, ...serves.map((request) => timeOf(request, step.nowMs)));
-    const { id = -step.nextId(), isTraced = false, traceBuffer } = serves[0] ?? {};
-    const request = {
-      id,
-      key: this.name,
-      action,
-      atMs,
-      timeoutMs: TIMEOUT_MS_DEFAULT,
-      isTraced,
-      traceBuffer,
-    };
+    const origin = serves[0]?.origin ?? 'internal';
+    const request = { origin, key: this.name, action, atMs, timeoutMs: TIMEOUT_MS_DEFAULT };
     this.env.run(request, (outcome) => this.onOutcome(operation, outcome));
   }
 
   private onOutcome(operation: Operation, { result, after }: AtomicOutcome): void {
     assert(this.running === operation, 'an operation ends once');
     this.running = undefined;
-    this.env.tasks.add(this);
+    this.env.scheduler.wake(this);
     if (after === undefined) {
       assert(result.kind === 'failed', 'only a failure hides the state of a key');
       this.failRequests(result.failure, operation);
@@ -503,7 +502,7 @@ export class Lock {
   private respond(request: OwnerRequest | undefined, result: LockResult): void {
     if (request === undefined) return;
     this.ownerRequests.delete(request);
-    this.env.respond(request.id, { kind: 'lock', result });
+    this.env.respond(request.origin, { kind: 'lock', result });
   }
 }
 

@@ -1,34 +1,55 @@
 import { fromLatin1, latin1 } from '@circlet/shared/codec/bytes.ts';
 import { type SipKey, siphash } from '@circlet/shared/hash/siphash.ts';
+import { revisionNumber } from '@circlet/shared/atomic/revision.ts';
+import { TIMEOUT_MS_DEFAULT } from '@circlet/shared/protocol/limits.ts';
 import type { FullKey } from '@circlet/shared/ring/key.ts';
-import type { AtomicExecutor } from '../atomic/atomic-executor.ts';
+import type { AtomicKeys, Decided } from '../atomic/atomic-keys.ts';
+import { failed, liveValue } from '../atomic/results.ts';
+import { scopeOf } from '../atomic/scope.ts';
+import { Failed } from '../flow/flow.ts';
+import type { Scheduler } from '../flow/scheduler.ts';
 import type { ActiveRequests } from '../request/active-requests.ts';
 import type { Step } from '../step.ts';
 import type { Watches } from '../watch/watches.ts';
 import type { LockCancellation, LockRequest } from './contract.ts';
-import type { LockEnv } from './env.ts';
+import type { AtomicOutcome, LockEnv } from './env.ts';
 import { Lock } from './lock.ts';
 
 /** Passes each request of `/v1/locks` to the {@link Lock} of its key. */
 export class Locks {
   private readonly env: LockEnv;
   private readonly requests: ActiveRequests;
-  private readonly atomic: AtomicExecutor;
   /** By key, as a binary string. */
   private readonly locks = new Map<string, Lock>();
 
-  constructor(step: Step, requests: ActiveRequests, atomic: AtomicExecutor, watches: Watches, key: SipKey) {
+  constructor(
+    step: Step,
+    scheduler: Scheduler,
+    requests: ActiveRequests,
+    atomicKeys: AtomicKeys,
+    watches: Watches,
+    key: SipKey,
+  ) {
     this.requests = requests;
-    this.atomic = atomic;
     this.env = {
       step,
-      tasks: watches.tasks,
-      run: (request, done) => atomic.runForLock(request, done),
+      scheduler,
+      run: (operation, done) => {
+        const { origin, action } = operation;
+        scheduler.start(
+          atomicKeys.run(scopeOf(origin, operation, step.nowMs), operation.key, action),
+          (ended) => {
+            // The request may have its response already, and must leave no report behind.
+            if (origin !== 'internal') requests.close(origin.id);
+            done(outcomeOf(ended));
+          },
+        );
+      },
       follow: (lockKey, atMs, onBatch) => watches.follow(lockKey, atMs, onBatch),
-      respond: (id, response) => {
-        requests.close(id);
-        // A lock's own requests have negative ids.
-        if (id > 0) step.respond(id, response);
+      respond: (origin, response) => {
+        if (origin === 'internal') return;
+        requests.close(origin.id);
+        step.respond(origin.id, response);
       },
       unique: () => hexOf(siphash(key, fromLatin1(`${step.now.wallMs} ${step.nowMs} ${step.nextId()}`))),
     };
@@ -36,9 +57,9 @@ export class Locks {
 
   begin(request: LockRequest): void {
     const { id, key, action } = request;
-    const failure = this.atomic.admitWrite(id);
+    const failure = this.requests.open(request, this.requests.majority(TIMEOUT_MS_DEFAULT), 0);
     if (failure !== undefined) {
-      this.env.respond(id, { kind: 'lock', result: { kind: 'failed', failure } });
+      this.env.respond(request, { kind: 'lock', result: { kind: 'failed', failure } });
       return;
     }
     // A request that waits counts against the limit on waiters instead.
@@ -55,7 +76,7 @@ export class Locks {
   onTimer(key: FullKey, request: number | undefined): void {
     const lock = this.locks.get(latin1(key));
     if (lock === undefined) return;
-    if (request === undefined) this.env.tasks.add(lock);
+    if (request === undefined) this.env.scheduler.wake(lock);
     else lock.endWait(request, 'timedOut');
   }
 
@@ -72,6 +93,17 @@ export class Locks {
     this.locks.set(name, lock);
     return lock;
   }
+}
+
+function outcomeOf(ended: Decided | Failed): AtomicOutcome {
+  if (ended instanceof Failed) return { result: failed(ended.failure), after: undefined };
+  const { result } = ended;
+  const { value } = ended.after;
+  const isDecided = result.kind !== 'failed' || result.failure.code === 'precondition_failed';
+  return {
+    result,
+    after: isDecided ? { value: liveValue(value), revision: revisionNumber(value.revision) } : undefined,
+  };
 }
 
 function hexOf(bytes: Uint8Array): string {

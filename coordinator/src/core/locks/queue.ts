@@ -14,11 +14,10 @@ import {
 } from '@circlet/shared/atomic/patch-codec.ts';
 import { KEY_BYTES_MAX, VALUE_BYTES_MAX } from '@circlet/shared/protocol/limits.ts';
 import { fullKey, type FullKey, splitKey } from '@circlet/shared/ring/key.ts';
-import type { AtomicOutcome } from '../atomic/atomic-executor.ts';
 import type { AtomicAction } from '../atomic/contract.ts';
 import { decodeBody } from '../request/body.ts';
-import type { Task } from '../watch/task-queue.ts';
-import type { LockEnv } from './env.ts';
+import type { Task } from '../flow/scheduler.ts';
+import type { AtomicOutcome, LockEnv } from './env.ts';
 
 /** A place lasts this long at most, so the waiters of a coordinator that died this long ago delay nobody. */
 export const PLACE_MS = 15_000;
@@ -224,7 +223,7 @@ export class Queue {
     }
     if (operations.length === 0) {
       for (const id of sent.keys()) this.changes.delete(id);
-      if (sent.size > 0) this.env.tasks.add(this.lock);
+      if (sent.size > 0) this.env.scheduler.wake(this.lock);
       return;
     }
     operations.push(
@@ -279,10 +278,9 @@ export class Queue {
     if (key === undefined) return;
     const beganMs = env.step.nowMs;
     this.phase = { kind: 'running' };
-    const request = { id: -env.step.nextId(), key, action, atMs: lock.atMs, timeoutMs: TIMEOUT_MS };
-    env.run(request, (outcome) => {
+    env.run({ origin: 'internal', key, action, atMs: lock.atMs, timeoutMs: TIMEOUT_MS }, (outcome) => {
       this.adopt(outcome, action, beganMs, sent);
-      env.tasks.add(lock);
+      env.scheduler.wake(lock);
     });
   }
 

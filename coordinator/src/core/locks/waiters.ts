@@ -1,11 +1,11 @@
 import { assert, must } from '@circlet/shared/assert.ts';
 import { isOutOfTurn } from '@circlet/shared/atomic/lock-format.ts';
-import type { Acquire, HolderView, LockResult } from './contract.ts';
+import type { Acquire, HolderView, LockRequest, LockResult } from './contract.ts';
 import type { LockEnv, Pending } from './env.ts';
 import type { Held } from './ownership.ts';
 import { PLACE_MS, type Queue } from './queue.ts';
 
-export type Waiter = Pending<Acquire>;
+export type Waiter = Pending<Acquire> & Pick<LockRequest, 'id'>;
 
 /**
  * Why a request ends, which decides what becomes of its place.
@@ -104,7 +104,7 @@ export class Waiters {
     const { contender, isRepeatable } = waiter.action;
     assert(this.byId.delete(waiter.id), 'a request gets one response');
     const queuedMs = this.arrived.delete(waiter) ? 0 : this.env.step.nowMs - waiter.arrivedMs;
-    this.env.respond(waiter.id, { kind: 'lock', result, queuedMs });
+    this.env.respond(waiter.origin, { kind: 'lock', result, queuedMs });
     const twins = this.byContender.get(contender);
     twins?.delete(waiter);
     if (twins?.size !== 0) {

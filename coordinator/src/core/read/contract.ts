@@ -24,7 +24,7 @@ export interface ReadOptions {
    * Marks the coordinator's internal reads. Their timeout is short, so exceeding it must not mark a node as
    * unreachable for clients.
    */
-  readonly isInternal?: boolean | undefined;
+  readonly isForRegistry?: boolean | undefined;
   /** Queries all owners from the start, whatever R is. */
   readonly queriesAll?: boolean | undefined;
   /** An owner whose reply the result should include. All owners are queried, and it is awaited until the hedge. */

@@ -198,7 +198,7 @@ export class Queries {
     contact.failed = true;
     contact.late += contact.open;
     contact.open = 0;
-    if (this.options.isInternal !== true) env.node(contact.node).recordTimeout(contact.sentMs, env.nowMs);
+    if (this.options.isForRegistry !== true) env.node(contact.node).recordTimeout(contact.sentMs, env.nowMs);
     env.count('read_unanswered');
     this.replace(env);
     this.retry(env, contact);

@@ -1,23 +1,34 @@
+import type { Context } from '@circlet/shared/causality/context.ts';
 import { SMALL_BYTES_MAX } from '@circlet/shared/protocol/limits.ts';
 import type { FullKey } from '@circlet/shared/ring/key.ts';
 import type { Admission } from '../admission/admission.ts';
 import { type Transfer, Transfers } from '../admission/transfers.ts';
-import {
-  type ClientRequest,
-  type Failure,
-  type GetRequest,
-  type Outcome,
-  overloaded,
-  type Quorum,
-} from '../client.ts';
+import { type Failure, type Outcome, overloaded, type Quorum } from '../client.ts';
 import type { ClusterState } from '../cluster/cluster-state.ts';
+import { callback, Failed, type Flow } from '../flow/flow.ts';
 import { ReadOperation, type ReadOperationResult } from '../read/read.ts';
 import type { Operation } from '../rpc/operation.ts';
 import type { Operations } from '../rpc/operations.ts';
 import type { OperationReport, ResultCode, OperationSubject } from '../rpc/report.ts';
-import type { TraceBuffer, Traceable } from '../rpc/trace-buffer.ts';
 import type { Step } from '../step.ts';
-import { patienceOf } from './quorum.ts';
+import { type Origin, type RequestOrigin, tracedFor } from './origin.ts';
+import { majorityOfOwners, patienceOf } from './quorum.ts';
+
+/** N until a topology is known. It appears only in the failure that says so. */
+const DEFAULT_REPLICAS = 3;
+
+/** A quorum read of one key. */
+export interface ReadAction {
+  readonly quorum: Quorum;
+  /** The time against which expiry is judged, in milliseconds since 1970. */
+  readonly atMs: number;
+  readonly atLeast: Context | undefined;
+  readonly deadlineMs: number;
+  /** For a watch: an owner that has reported a change, which the others may not have yet. */
+  readonly reportedBy?: string | undefined;
+}
+
+export type Read = Exclude<ReadOperationResult, { readonly kind: 'failed' }>;
 
 export interface RequestLimits {
   readonly admission: Admission;
@@ -30,11 +41,12 @@ export interface RequestLimits {
 
 /** One read for a request. It takes several operations if the row turns out to be larger than expected. */
 interface PendingRead {
-  readonly request: Traceable<GetRequest>;
-  readonly deadlineMs: number;
+  readonly origin: Origin;
+  readonly key: FullKey;
+  readonly action: ReadAction;
   readonly queriesAll: boolean;
   /** Undefined if the client already has its response, and the read continues only for read repair. */
-  readonly done: ((result: ReadOperationResult) => void) | undefined;
+  readonly done: ((result: Read | Failed) => void) | undefined;
 }
 
 /** The requests in progress, for ordinary and atomic keys alike. It admits their operations, and collects their reports. */
@@ -62,7 +74,7 @@ export class ActiveRequests {
    * Nothing was sent, so a refused write never takes effect. `writeBytes` is undefined for a read.
    */
   open(
-    { id, isInternal = false }: Pick<ClientRequest, 'id' | 'isInternal'>,
+    { id, isForRegistry = false }: RequestOrigin,
     quorum: Quorum,
     writeBytes: number | undefined,
   ): Failure | undefined {
@@ -74,9 +86,14 @@ export class ActiveRequests {
       return { code: 'quorum_unavailable', need, got: 0, from, outcome };
     }
     const isAdmitted =
-      admission.admit(id, isInternal) &&
+      admission.admit(id, isForRegistry) &&
       (admission.hasRoomForWrite(writeBytes ?? 0) || admission.isExempt(id));
     return isAdmitted ? undefined : this.overloaded(outcome);
+  }
+
+  /** Returns the quorum of a request for atomic keys. */
+  majority(timeoutMs: number): Quorum {
+    return majorityOfOwners(this.clusterState.ring?.topology.replicas ?? DEFAULT_REPLICAS, timeoutMs);
   }
 
   /** Ends a request that is about to be answered, and returns its operation reports. */
@@ -103,35 +120,39 @@ export class ActiveRequests {
     return overloaded(outcome);
   }
 
-  /** Starts a read, once there is memory for the key's row. */
-  read(
-    request: Traceable<GetRequest>,
-    deadlineMs: number,
-    done: (result: ReadOperationResult) => void,
-  ): void {
-    this.operations.hedges.earn();
-    const queriesAll = request.isExplained === true || request.isInternal === true;
-    const read = { request, deadlineMs, queriesAll, done };
-    const bytes = this.operations.largeKeys.bytesOf(request.key);
-    if (bytes === undefined) this.startRead(read, undefined, undefined);
-    else this.admitRead(read, bytes);
+  isExempt(origin: Origin): boolean {
+    return origin !== 'internal' && this.admission.isExempt(origin.id);
+  }
+
+  /** Reads a key, once there is memory for its row. */
+  read(origin: Origin, key: FullKey, action: ReadAction): Flow<Read> {
+    return callback<Read>((done) => {
+      this.operations.hedges.earn();
+      const queriesAll =
+        origin !== 'internal' && (origin.isExplained === true || origin.isForRegistry === true);
+      const read = { origin, key, action, queriesAll, done };
+      const bytes = this.operations.largeKeys.bytesOf(key);
+      if (bytes === undefined) this.startRead(read, undefined, undefined);
+      else this.admitRead(read, bytes);
+    });
   }
 
   private admitRead(read: PendingRead, bytes: number): void {
-    const { request, deadlineMs, done } = read;
+    const { origin, action, done } = read;
+    const { deadlineMs } = action;
     const start = (onFinish: (() => void) | undefined) => this.startRead(read, bytes, onFinish);
-    const refuse = () => done?.({ kind: 'failed', failure: this.overloaded(undefined) });
-    const need = request.quorum.r;
+    const refuse = () => done?.(new Failed(this.overloaded(undefined)));
+    const need = action.quorum.r;
     if (this.step.nowMs >= deadlineMs)
-      done?.({ kind: 'failed', failure: { code: 'timeout', need, got: 0, from: 'any', outcome: undefined } });
-    else if (this.admission.isExempt(request.id)) start(undefined);
+      done?.(new Failed({ code: 'timeout', need, got: 0, from: 'any', outcome: undefined }));
+    else if (this.isExempt(origin)) start(undefined);
     else this.transfers.enter({ bytes, deadlineMs, start, refuse }, 'read');
   }
 
   /** Starts a read operation. `bytes` is the memory reserved for a large row. */
   private startRead(read: PendingRead, bytes: number | undefined, onFinish: (() => void) | undefined): void {
-    const { request, deadlineMs, queriesAll, done } = read;
-    const { key, quorum, atMs, atLeast, reportedBy } = request;
+    const { origin, key, queriesAll, done } = read;
+    const { quorum, atMs, atLeast, deadlineMs, reportedBy } = read.action;
     const subject = { does: 'read' as const, key, quorum };
     let isAnswered = done === undefined;
     const operation: ReadOperation = new ReadOperation({
@@ -141,10 +162,10 @@ export class ActiveRequests {
       atMs,
       atLeast,
       deadlineMs,
-      isInternal: request.isInternal,
+      isForRegistry: origin !== 'internal' && origin.isForRegistry,
       queriesAll,
       reportedBy,
-      tracedFor: isAnswered ? undefined : tracedFor(request),
+      tracedFor: isAnswered ? undefined : tracedFor(origin),
       // Leave room for growth, or a read of a key that is being written might never catch up with its size.
       allowance: bytes === undefined ? undefined : 2 * bytes,
       done: (_, result) => {
@@ -152,12 +173,12 @@ export class ActiveRequests {
         isAnswered = true;
         if (bytes !== undefined && result.kind === 'read')
           this.correctSizeEstimate(key, bytes, operation.stateBytes);
-        this.recordResult(request, operation, subject, resultCodeOf(result));
-        done(result);
+        this.recordResult(origin, operation, subject, resultCodeOf(result));
+        done(result.kind === 'failed' ? new Failed(result.failure) : result);
       },
       onOversize: (larger) => {
         this.operations.largeKeys.learn(key, larger);
-        if (!isAnswered) this.recordResult(request, operation, subject, 'oversize');
+        if (!isAnswered) this.recordResult(origin, operation, subject, 'oversize');
         // The large row may be on an owner that only a sample or a disagreement brought in.
         this.admitRead(
           { ...read, queriesAll: !operation.hasSpares, done: isAnswered ? undefined : done },
@@ -165,7 +186,7 @@ export class ActiveRequests {
         );
       },
     });
-    this.start(operation, subject, onFinish, request.traceBuffer);
+    this.start(origin, operation, subject, onFinish);
   }
 
   /**
@@ -178,11 +199,12 @@ export class ActiveRequests {
   }
 
   start(
+    origin: Origin,
     operation: Operation,
     subject: OperationSubject,
     onFinish: (() => void) | undefined,
-    traceBuffer: TraceBuffer | undefined,
   ): void {
+    const traceBuffer = origin === 'internal' ? undefined : origin.traceBuffer;
     if (operation.tracedFor !== undefined) {
       const report = this.operations.report(operation, subject);
       this.operations.emit(operation, { type: 'begun', operation: operation.id, report });
@@ -194,13 +216,9 @@ export class ActiveRequests {
    * Records an operation's result before the client is answered, for traces and for explained or failed
    * requests.
    */
-  recordResult(
-    request: Pick<ClientRequest, 'id' | 'isExplained'>,
-    operation: Operation,
-    subject: OperationSubject,
-    result: ResultCode,
-  ): void {
+  recordResult(request: Origin, operation: Operation, subject: OperationSubject, result: ResultCode): void {
     this.operations.settle(operation, result);
+    if (request === 'internal') return;
     const isFailed = result !== 'met' && result !== 'degraded' && result !== 'oversize';
     if (!isFailed && request.isExplained !== true) return;
     // Unless it is explained, a request reports only the failure that has ended it.
@@ -212,8 +230,4 @@ export class ActiveRequests {
 function resultCodeOf(result: ReadOperationResult): ResultCode {
   if (result.kind === 'failed') return result.failure.code;
   return result.isDegraded ? 'degraded' : 'met';
-}
-
-export function tracedFor({ id, isTraced }: ClientRequest): number | undefined {
-  return isTraced === true ? id : undefined;
 }

@@ -3,7 +3,7 @@ import { siblingsAsOf } from '@circlet/shared/causality/expiry.ts';
 import type { Condition, NewWrite, ReadResult } from '../client.ts';
 import type { ClientResponse } from '../responses.ts';
 import { etagOf } from './etag.ts';
-import { attempt, Failed, type Flow } from './flow.ts';
+import { caught, Failed, type Flow } from '../flow/flow.ts';
 import { fromOwners } from './quorum.ts';
 import type { WriteRun } from './run.ts';
 
@@ -29,7 +29,7 @@ export function* checkCondition(
     return hidden;
   }
   // If too few owners can confirm a winning delete, or it may be this request's own, the stored values decide.
-  const result = isRetryableDelete ? undefined : yield* attempt(confirmed(run, read));
+  const result = isRetryableDelete ? undefined : yield* caught(confirmed(run, read));
   const seen = result instanceof Failed ? undefined : result;
   if (seen !== undefined && isNotFound(run, seen)) throw notMet(undefined);
   const etag = etagOfValues(run, seen ?? read);

@@ -1,41 +1,45 @@
 import { type Context, isTruncated } from '@circlet/shared/causality/context.ts';
-import type { ClientRequest, GetRequest, ReadResult, TouchRequest, WriteRequest } from '../client.ts';
+import type { ClientRequest, GetRequest, ReadResult } from '../client.ts';
 import type { ClusterState } from '../cluster/cluster-state.ts';
+import { callback, Failed, type Flow } from '../flow/flow.ts';
+import type { Scheduler } from '../flow/scheduler.ts';
+import { flowOf } from '../kinds/flow-of.ts';
 import type { ClientResponse } from '../responses.ts';
 import type { Operations } from '../rpc/operations.ts';
-import type { Traceable } from '../rpc/trace-buffer.ts';
 import type { Step } from '../step.ts';
-import { WriteOperation } from '../write/write.ts';
-import { type ActiveRequests, tracedFor } from './active-requests.ts';
-import { type ActionResults, Failed, type Flow, type ReadAction, type WriteAction } from './flow.ts';
-import { flowOf } from '../kinds/flow-of.ts';
+import { WriteOperation, type Written } from '../write/write.ts';
+import type { ActiveRequests } from './active-requests.ts';
 import { isAllOnOwners } from './last-write.ts';
-import type { FlowEnv } from './run.ts';
-
-interface ActiveWrite {
-  readonly request: Traceable<WriteRequest | TouchRequest>;
-  readonly flow: Flow<ClientResponse>;
-  /** The write has no Idempotency-Key, and may have a second dot. */
-  mayHaveDuplicateAttempt: boolean;
-}
+import { tracedFor } from './origin.ts';
+import { Interrupted, type Run, type RunEnv, type WriteAction } from './run.ts';
 
 /**
  * Runs the requests for ordinary keys. A get is one read operation. For a write, the function of its kind in `kinds/` says
- * which read and write operations it takes, and the executor performs them one after the other.
+ * which read and write operations it takes.
  */
 export class RequestExecutor {
   private readonly step: Step;
   private readonly clusterState: ClusterState;
   private readonly operations: Operations;
   private readonly requests: ActiveRequests;
-  private readonly env: FlowEnv;
+  private readonly scheduler: Scheduler;
+  private readonly env: RunEnv;
 
-  constructor(step: Step, clusterState: ClusterState, operations: Operations, requests: ActiveRequests) {
+  constructor(
+    step: Step,
+    scheduler: Scheduler,
+    clusterState: ClusterState,
+    operations: Operations,
+    requests: ActiveRequests,
+  ) {
     this.step = step;
+    this.scheduler = scheduler;
     this.clusterState = clusterState;
     this.operations = operations;
     this.requests = requests;
     this.env = {
+      read: ({ request }, action) => requests.read(request, request.key, action),
+      write: (run, action) => callback<Written>((done) => this.write(run, action, done)),
       etagKey: operations.digestKey,
       nowMs: () => step.nowMs,
       replicas: () => operations.ring.topology.replicas,
@@ -43,20 +47,26 @@ export class RequestExecutor {
     };
   }
 
-  begin(request: Traceable<ClientRequest>): void {
+  begin(request: ClientRequest): void {
     const failure = this.requests.open(request, request.quorum, writeBytesOf(request));
-    if (failure !== undefined) this.respond(request, { kind: 'failed', failure });
-    else if (request.kind === 'get') this.get(request);
-    else if (request.kind === 'write' && this.isForeign(request.context))
-      this.run({ ...request, context: withoutEpoch(request.context) });
-    else this.run(request);
+    if (failure !== undefined) return this.respond(request, { kind: 'failed', failure });
+    this.scheduler.start(this.flowFor(request), (result) =>
+      this.respond(request, result instanceof Failed ? { kind: 'failed', failure: result.failure } : result),
+    );
   }
 
-  private get(request: GetRequest): void {
-    const get = this.isForeign(request.atLeast)
-      ? { ...request, atLeast: withoutEpoch(request.atLeast) }
-      : request;
-    this.requests.read(get, this.step.nowMs + get.quorum.timeoutMs, (result) => this.respond(get, result));
+  private flowFor(request: ClientRequest): Flow<ClientResponse> {
+    if (request.kind === 'get') return this.get(request);
+    if (request.kind === 'write' && this.isForeign(request.context))
+      return flowOf(this.env, { ...request, context: withoutEpoch(request.context) });
+    return flowOf(this.env, request);
+  }
+
+  private get(request: GetRequest): Flow<ClientResponse> {
+    const { key, quorum, atMs } = request;
+    const atLeast = this.isForeign(request.atLeast) ? withoutEpoch(request.atLeast) : request.atLeast;
+    const deadlineMs = this.step.nowMs + quorum.timeoutMs;
+    return this.requests.read(request, key, { quorum, atMs, atLeast, deadlineMs });
   }
 
   /** Whether another generation of the cluster issued the context. Its epoch then says nothing about reap rounds here. */
@@ -64,42 +74,13 @@ export class RequestExecutor {
     return context !== undefined && context.generation !== this.clusterState.ring?.topology.generation;
   }
 
-  private run(request: ActiveWrite['request']): void {
-    this.resume({ request, flow: flowOf(this.env, request), mayHaveDuplicateAttempt: false }, undefined);
-  }
-
-  /** Gives a flow the result of its last action, and starts its next one. */
-  private resume(active: ActiveWrite, result: ActionResults[keyof ActionResults] | Failed | undefined): void {
-    const { request, flow, mayHaveDuplicateAttempt } = active;
-    const { done, value } = result instanceof Failed ? flow.throw(result) : flow.next(result);
-    if (done === true)
-      this.respond(request, mayHaveDuplicateAttempt ? { ...value, mayHaveDuplicateAttempt } : value);
-    else if (value.kind === 'write') this.write(active, value);
-    else this.read(active, value);
-  }
-
-  private read(active: ActiveWrite, { quorum, atMs, atLeast, deadlineMs }: ReadAction): void {
-    const {
-      id,
-      key,
-      isExplained = false,
-      isTraced = false,
-      traceBuffer,
-      isInternal = false,
-    } = active.request;
-    this.requests.read(
-      { kind: 'get', id, key, quorum, isExplained, isTraced, traceBuffer, isInternal, atMs, atLeast },
-      deadlineMs,
-      (result) => this.resume(active, result.kind === 'failed' ? new Failed(result.failure) : result),
-    );
-  }
-
   private write(
-    active: ActiveWrite,
+    run: Run,
     { quorum, write, context, found, isTouch, deadlineMs }: WriteAction,
+    done: (result: Written | Failed) => void,
   ): void {
     const { requests } = this;
-    const { request } = active;
+    const { request } = run;
     const { key } = request;
     const subject = { does: 'write' as const, key, quorum };
     const operation = new WriteOperation({
@@ -120,9 +101,10 @@ export class RequestExecutor {
           subject,
           result.kind === 'failed' ? result.failure.code : 'met',
         );
-        if (operation.mayHaveDuplicateAttempt && !write.keyed) active.mayHaveDuplicateAttempt = true;
-        if (result.kind === 'written') this.resume(active, result);
-        else this.resume(active, new Failed(result.failure, operation.needsNewRead ? found : undefined));
+        if (operation.mayHaveDuplicateAttempt && !write.keyed) run.mayHaveDuplicateAttempt = true;
+        if (result.kind === 'written') done(result);
+        else if (operation.needsNewRead && found !== undefined) done(new Interrupted(result.failure, found));
+        else done(new Failed(result.failure));
       },
     });
     // Admit by row size where that is the real cost: any write rewrites a heavy row, and a lead answers a
@@ -134,10 +116,9 @@ export class RequestExecutor {
       rowBytes,
       found === undefined ? 0 : bodyBytesOf(found),
     );
-    const start = (onFinish: () => void) => requests.start(operation, subject, onFinish, request.traceBuffer);
-    const refuse = () =>
-      this.resume(active, new Failed(requests.overloaded(found === undefined ? 'none' : 'unknown')));
-    requests.reserve({ bytes, deadlineMs, start, refuse }, requests.admission.isExempt(request.id));
+    const start = (onFinish: () => void) => requests.start(request, operation, subject, onFinish);
+    const refuse = () => done(new Failed(requests.overloaded(found === undefined ? 'none' : 'unknown')));
+    requests.reserve({ bytes, deadlineMs, start, refuse }, requests.isExempt(request));
   }
 
   private respond({ id }: ClientRequest, response: ClientResponse): void {

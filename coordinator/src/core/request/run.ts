@@ -5,12 +5,37 @@ import type { SipKey } from '@circlet/shared/hash/siphash.ts';
 import { TIMEOUT_MS_MIN } from '@circlet/shared/protocol/limits.ts';
 import type { Failure, NewWrite, Quorum, ReadResult, TouchRequest, WriteRequest } from '../client.ts';
 import type { ClientResponse } from '../responses.ts';
-import { attempt, Failed, type Flow, perform } from './flow.ts';
+import { caught, Failed, type Flow } from '../flow/flow.ts';
+import type { Written } from '../write/write.ts';
+import type { Read, ReadAction } from './active-requests.ts';
 import { lastWritten } from './last-write.ts';
 import { withTimeout } from './quorum.ts';
 
-/** What a flow knows of its coordinator. */
-export interface FlowEnv {
+/** A quorum write of the request's key. */
+export interface WriteAction {
+  readonly quorum: Quorum;
+  readonly write: NewWrite;
+  readonly context: Context;
+  /** A state that contains the write already. It is only copied, and no replica leads. */
+  readonly found: ReadResult | undefined;
+  readonly isTouch: boolean;
+  readonly deadlineMs: number;
+}
+
+/** A reap round has ended a write. The state that it was copying must not be written any more (rule 8). */
+export class Interrupted extends Failed {
+  readonly outdated: ReadResult;
+
+  constructor(failure: Failure, outdated: ReadResult) {
+    super(failure);
+    this.outdated = outdated;
+  }
+}
+
+/** What a run needs of its coordinator. */
+export interface RunEnv {
+  read(run: Run, action: ReadAction): Flow<Read>;
+  write(run: Run, action: WriteAction): Flow<Written>;
   readonly etagKey: SipKey;
   /** Returns the monotonic time of the current event. */
   nowMs(): number;
@@ -24,18 +49,20 @@ export type WriteRun = Run<WriteRequest>;
 
 /** One write request in progress: its deadline, and the steps from which `kinds/` builds each kind of write. */
 export class Run<Request extends WriteRequest | TouchRequest = WriteRequest | TouchRequest> {
-  readonly env: FlowEnv;
+  readonly env: RunEnv;
   readonly request: Request;
   /** The wall-clock time of the request, against which expiry is judged. */
   readonly atMs: number;
   /** A read before the write got fewer than R replies. */
   isDegraded = false;
   /** The failure of a write that a reap round ended. It may have reached a replica. */
-  interrupted: Failed | undefined;
+  interrupted: Interrupted | undefined;
+  /** The write has no Idempotency-Key, and may have a second dot. */
+  mayHaveDuplicateAttempt = false;
   private readonly beganMs: number;
   private readonly deadlineMs: number;
 
-  constructor(env: FlowEnv, request: Request) {
+  constructor(env: RunEnv, request: Request) {
     this.env = env;
     this.request = request;
     this.atMs = request.kind === 'touch' ? request.atMs : request.write.writtenAtMs;
@@ -55,8 +82,8 @@ export class Run<Request extends WriteRequest | TouchRequest = WriteRequest | To
   *read(quorum: Quorum, atLeast?: Context): Flow<ReadResult> {
     this.checkDeadline();
     const deadlineMs = Math.min(this.deadlineMs, this.env.nowMs() + quorum.timeoutMs);
-    const result = yield* attempt(
-      perform({ kind: 'read', quorum: this.withTimeLeft(quorum), atMs: this.atMs, atLeast, deadlineMs }),
+    const result = yield* caught(
+      this.env.read(this, { quorum: this.withTimeLeft(quorum), atMs: this.atMs, atLeast, deadlineMs }),
     );
     if (result instanceof Failed) throw new Failed(unsent(result.failure));
     this.isDegraded ||= result.isDegraded;
@@ -83,8 +110,7 @@ export class Run<Request extends WriteRequest | TouchRequest = WriteRequest | To
     this.checkDeadline();
     const { deadlineMs, request } = this;
     const { quorum } = request;
-    const written = yield* perform({
-      kind: 'write',
+    const written = yield* this.env.write(this, {
       quorum,
       write,
       context,
@@ -94,8 +120,8 @@ export class Run<Request extends WriteRequest | TouchRequest = WriteRequest | To
     });
     if (!request.returnValue) return written;
     const { context: atLeast, isReplayed, hasSibling } = written;
-    const after = yield* attempt(
-      perform({ kind: 'read', quorum, atMs: write.writtenAtMs, atLeast, deadlineMs }),
+    const after = yield* caught(
+      this.env.read(this, { quorum, atMs: write.writtenAtMs, atLeast, deadlineMs }),
     );
     // The write has succeeded even if reading it back fails.
     return after instanceof Failed ? written : { ...after, kind: 'read', isReplayed, hasSibling };
@@ -103,8 +129,7 @@ export class Run<Request extends WriteRequest | TouchRequest = WriteRequest | To
 
   /** Copies a state with a new expiry to W replicas, as if it were a retry of the write of `value`. */
   *writeExpiry(quorum: Quorum, found: ReadResult, value: Sibling): Flow<void> {
-    yield* perform({
-      kind: 'write',
+    yield* this.env.write(this, {
       quorum,
       write: { ...value, packedTtl: undefined, keyed: true },
       context: found.context,
@@ -120,11 +145,11 @@ export class Run<Request extends WriteRequest | TouchRequest = WriteRequest | To
    */
   *acrossReapRounds<Result>(flow: () => Flow<Result>): Flow<Result> {
     for (;;) {
-      const result = yield* attempt(flow());
+      const result = yield* caught(flow());
       const { interrupted } = this;
       this.interrupted = undefined;
       if (!(result instanceof Failed)) return result;
-      if (result.outdated === undefined) throw interrupted ?? result;
+      if (!(result instanceof Interrupted)) throw interrupted ?? result;
       if (this.leftMs <= 0) throw result;
       this.interrupted = result;
     }

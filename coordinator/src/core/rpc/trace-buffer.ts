@@ -21,9 +21,6 @@ export class TraceBuffer {
   }
 }
 
-/** A request with the trace buffer to which its operations are added. */
-export type Traceable<Request> = Request & { readonly traceBuffer?: TraceBuffer | undefined };
-
 /** More than the largest batch runs. Only a long wait can reach it. */
 const OPERATIONS_MAX = 4_096;
 

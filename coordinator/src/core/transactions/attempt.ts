@@ -8,16 +8,19 @@ import type {
 } from '@circlet/shared/protocol/coordinator-node/transaction-step.ts';
 import type { FullKey } from '@circlet/shared/ring/key.ts';
 import { type Commit, COMMIT_ENTRY_BYTES, type Intent } from '@circlet/shared/transaction/intent.ts';
-import type { Unavailable, Voted } from '../atomic/results.ts';
+import { commandOfStep, type StepFields } from '../atomic/command.ts';
+import type { Writer } from '../atomic/lanes.ts';
+import type { Voted } from '../atomic/results.ts';
+import type { Scope } from '../atomic/scope.ts';
+import type { Held } from '../atomic/settler.ts';
+import { caught, Failed, type Flow, unlessFailed } from '../flow/flow.ts';
+import { unsent } from '../request/run.ts';
 import { primaryOf, type TransactionOperation, type TransactionResult } from './contract.ts';
 import type { TransactionEnv } from './env.ts';
-import type { Flow } from './flows.ts';
-import type { Caller, StepOptions, Writer } from './registers.ts';
-import { checksHold, countingIn, refusalOf, refused, resultAtPrimary, uncommitted } from './results.ts';
-import type { Held } from './settler.ts';
+import { checksHold, countingIn, FailedAt, refusalOf, refused, resultAtPrimary } from './results.ts';
 
 export interface AttemptOptions {
-  readonly caller: Caller;
+  readonly scope: Scope;
   readonly operations: readonly TransactionOperation[];
   readonly writer: Writer;
   readonly trace: string;
@@ -66,40 +69,46 @@ export class Attempt {
     const { primary } = this;
     const { operations } = this.options;
     const first = yield* this.prepare(primary, undefined);
-    if (first.kind === 'failed') return uncommitted(first, primary);
     if (first.reply.verdict === 'blocked') return 'blocked';
     if (first.reply.verdict !== 'prepared') return resultAtPrimary(first, operations, undefined);
 
     const others = [...operations.keys()].filter((i) => i !== primary);
-    const rest = yield* this.env.flows.all(others.map((i) => this.prepare(i, this.id)));
+    const rest = yield* this.env.scheduler.all(others.map((i) => this.prepare(i, this.id)));
     const prepares = rest.toSpliced(primary, 0, first);
     for (const [i, prepare] of prepares.entries()) {
-      const refusal = prepare.kind === 'failed' ? undefined : refusalOf(prepare, operations, i);
+      const refusal = prepare instanceof Failed ? undefined : refusalOf(prepare, operations, i);
       if (refusal !== undefined) return yield* this.abort(refusal);
     }
-    for (const [i, prepare] of prepares.entries())
-      if (prepare.kind === 'failed') return uncommitted(prepare, i);
+    prepares.forEach(unlessFailed);
     if (this.obstacles.length > 0) return 'blocked';
     return yield* this.isOnlyChecks ? this.abort(undefined) : this.commit();
   }
 
   /**
-   * Ends the attempt's intents. What it cannot reach is left to blocked requests and the sweep. `turn` is set if another
-   * attempt follows.
+   * Ends the attempt's intents. `turn` is set if another attempt follows. This never fails, because what it cannot reach
+   * is left to blocked requests and the sweep.
    */
-  *cleanUp(turn: Turn | undefined, onApplied?: (key: FullKey) => void): Flow<unknown> {
-    const { decision } = this;
-    const { settler } = this.env;
+  *cleanUp(turn: Turn | undefined, onApplied?: (key: FullKey) => void): Flow<void> {
     const intent = this.values[this.primary]?.intent;
-    if (intent === undefined) return undefined;
-    // Only this attempt could send a commit, so it need not ask the primary.
-    if (decision === 'open') return yield* settler.drop(this.held, turn);
-    if (decision === 'aborted') return yield* settler.drop(this.heldBesidesPrimary, turn);
-    if (decision === 'unknown') return yield* settler.settle(intent, this.held);
-    return yield* settler.apply(intent, decision, onApplied);
+    if (intent !== undefined) yield* caught(this.endIntents(intent, turn, onApplied));
   }
 
-  private *prepare(index: number, id: string | undefined): Flow<Voted | Unavailable> {
+  private endIntents(
+    intent: Intent,
+    turn: Turn | undefined,
+    onApplied?: (key: FullKey) => void,
+  ): Flow<unknown> {
+    const { decision } = this;
+    const { settler } = this.env.keys;
+    // Only this attempt could send a commit, so it need not ask the primary.
+    if (decision === 'open') return settler.drop(this.held, turn);
+    if (decision === 'aborted') return settler.drop(this.heldBesidesPrimary, turn);
+    // The commit may have been chosen although its reply is lost, and a get may already have shown its values.
+    if (decision === 'unknown') return settler.settle(intent, this.held);
+    return settler.apply(intent, decision, onApplied);
+  }
+
+  private *prepare(index: number, id: string | undefined): Flow<Voted> {
     const { operations, patienceMs, trace, turn } = this.options;
     const { key, action } = this.operationAt(index);
     const toCommit = index === this.primary ? operations : [];
@@ -115,7 +124,6 @@ export class Attempt {
       counters: countingIn(toCommit).length,
     };
     const result = yield* this.run(index, step, { action, turn });
-    if (result.kind === 'failed') return result;
     const { reply, value } = result;
     if (reply.verdict === 'prepared') this.values[index] = value;
     if (reply.verdict === 'blocked')
@@ -133,7 +141,6 @@ export class Attempt {
     const counters = writes.flatMap(({ counter }) => counter ?? []);
     this.decision = 'unknown';
     const result = yield* this.run(primary, { kind: 'commit', id, commit, counters });
-    if (result.kind === 'failed') return { ...result, operation: primary };
     if (result.reply.verdict === 'committed') this.decision = commit;
     if (result.reply.verdict !== 'gone') return resultAtPrimary(result, this.options.operations, id);
     this.decision = 'aborted';
@@ -151,16 +158,19 @@ export class Attempt {
       id: this.id,
       refusal: this.isOnlyChecks ? undefined : refusal,
     });
-    if (result.kind === 'failed') return uncommitted(result, this.primary);
     this.decision = 'aborted';
     if (result.reply.verdict !== 'aborted') return 'aborted';
     return refusal === undefined ? checksHold(this.options.operations) : refused(refusal, result);
   }
 
-  private run(operation: number, step: TransactionStep, more?: StepOptions): Flow<Voted | Unavailable> {
-    const { caller, writer, number } = this.options;
+  private *run(operation: number, step: TransactionStep, fields?: StepFields): Flow<Voted> {
+    const { scope, writer, number } = this.options;
+    const command = commandOfStep(scope, this.operationAt(operation).key, step, { ...fields, writer });
     const label = { name: step.kind, attempt: number, operation };
-    return this.env.registers.run(caller, this.operationAt(operation).key, step, { ...more, writer, label });
+    const voted = yield* caught(this.env.keys.registers.propose(scope, command, { label }));
+    if (!(voted instanceof Failed)) return voted;
+    // Whatever became of any other step, the transaction has no effect.
+    throw new FailedAt(step.kind === 'commit' ? voted.failure : unsent(voted.failure), operation);
   }
 
   private get id(): string {

@@ -1,12 +1,11 @@
 import type { FullKey } from '@circlet/shared/ring/key.ts';
 import type {
-  AtomicDelete,
   AtomicFailure,
-  AtomicPatch,
   AtomicPut,
   AtomicRequest,
   AtomicValue,
   RequestIdentity,
+  StepAction,
 } from '../atomic/contract.ts';
 import type { OperationReport } from '../rpc/report.ts';
 
@@ -24,11 +23,7 @@ export interface TransactionRequest extends RequestBase {
 
 export interface TransactionOperation {
   readonly key: FullKey;
-  readonly action:
-    | Omit<AtomicPut, 'identity'>
-    | Omit<AtomicPatch, 'identity'>
-    | Omit<AtomicDelete, 'identity'>
-    | Check;
+  readonly action: StepAction | Check;
 }
 
 export interface Check {

@@ -1,6 +1,6 @@
 import { latin1 } from '@circlet/shared/codec/bytes.ts';
 import type { FullKey } from '@circlet/shared/ring/key.ts';
-import { callback, type Flow } from './flows.ts';
+import { callback, type Flow } from '../flow/flow.ts';
 
 /** A transaction's place in the queues of all its keys. */
 export interface Place {

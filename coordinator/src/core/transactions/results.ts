@@ -8,9 +8,10 @@ import type { OperationRefusal } from '@circlet/shared/protocol/coordinator-node
 import { counterAt, refusalIn } from '@circlet/shared/transaction/receipt.ts';
 import { conditionFieldsOf } from '../atomic/command.ts';
 import { etagOfTag } from '../atomic/etag.ts';
-import { liveValue, type Unavailable, type Voted } from '../atomic/results.ts';
+import { liveValue, type Voted } from '../atomic/results.ts';
+import type { Failure } from '../client.ts';
+import { Failed } from '../flow/flow.ts';
 import { isHeld, phaseOf } from '../locks/ownership.ts';
-import { unsent } from '../request/run.ts';
 import {
   primaryOf,
   type TransactionFailed,
@@ -116,12 +117,17 @@ function failureOf({ verdict: code, detail, tag }: OperationRefusal): Transactio
   return code === 'value_too_large' ? { code, bytes: detail } : { code, index: detail };
 }
 
-/** Converts a failure before the commit. Whatever became of that step, the transaction has no effect. */
-export function uncommitted({ failure }: Unavailable, operation?: number): TransactionFailed {
-  return { kind: 'failed', failure: unsent(failure), operation };
+/** A failure for which the operation or key at this position is to blame. */
+export class FailedAt extends Failed {
+  readonly operation: number;
+
+  constructor(failure: Failure, operation: number) {
+    super(failure);
+    this.operation = operation;
+  }
 }
 
-/** A read has no outcome, even if it has failed in a step that writes. */
-export function withoutOutcome<F extends TransactionFailure>(failure: F): F {
-  return 'outcome' in failure ? { ...failure, outcome: undefined } : failure;
+export function resultOfFailed(failed: Failed): TransactionFailed {
+  const operation = failed instanceof FailedAt ? failed.operation : undefined;
+  return { kind: 'failed', failure: failed.failure, operation };
 }

@@ -2,9 +2,10 @@ import { must } from '@circlet/shared/assert.ts';
 import type { RegisterValue } from '@circlet/shared/atomic/register.ts';
 import { Prng } from '@circlet/shared/prng.ts';
 import type { Turn } from '@circlet/shared/protocol/coordinator-node/transaction-step.ts';
-import { positionOf, prefixOf } from '@circlet/shared/ring/position.ts';
-import type { Unavailable } from '../atomic/results.ts';
-import { contended } from '../client.ts';
+import type { Writer } from '../atomic/lanes.ts';
+import type { Scope } from '../atomic/scope.ts';
+import { caught, Failed, type Flow, unlessFailed } from '../flow/flow.ts';
+import { unsent } from '../request/run.ts';
 import { Attempt, type AttemptResult } from './attempt.ts';
 import {
   type AttemptReport,
@@ -13,11 +14,7 @@ import {
   type TransactionResult,
 } from './contract.ts';
 import type { TransactionEnv } from './env.ts';
-import type { Flow } from './flows.ts';
 import type { Place } from './key-queues.ts';
-import { type Caller, lastStartOf, type Writer } from './registers.ts';
-import { uncommitted } from './results.ts';
-import { firstFailure } from './settler.ts';
 
 /** For how long others leave a first attempt's intents alone, and so how long a dead coordinator holds up its keys. */
 export const PATIENCE_MS = 500;
@@ -26,22 +23,20 @@ const BACKOFF_MS_MAX = 50;
 /** Asking for a turn leaves keys idle, so a transaction first tries this often without. */
 const ATTEMPTS_WITHOUT_TURN = 5;
 
-const CONTENDED: TransactionResult = { kind: 'failed', failure: contended('none') };
-
 /** One request's transaction. It waits behind its coordinator's others, and makes attempts until one ends it (rule 54). */
 export class Transaction {
   readonly attempts: AttemptReport[] = [];
   private readonly env: TransactionEnv;
   private readonly request: TransactionRequest;
-  private readonly caller: Caller;
+  private readonly scope: Scope;
   private readonly place: Place;
   /** The attempt that has produced the result. */
   private last: Attempt | undefined;
 
-  constructor(env: TransactionEnv, request: TransactionRequest, caller: Caller) {
+  constructor(env: TransactionEnv, request: TransactionRequest, scope: Scope) {
     this.env = env;
     this.request = request;
-    this.caller = caller;
+    this.scope = scope;
     this.place = env.queues.join(request.operations.map(({ key }) => key));
   }
 
@@ -51,20 +46,11 @@ export class Transaction {
   }
 
   *decide(): Flow<TransactionResult> {
-    const { flows, queues, lanes, step } = this.env;
+    const { keys, queues } = this.env;
     const { operations, identity } = this.request;
-    if (this.place.behind > 0) {
-      const waited = yield* flows.until(lastStartOf(this.caller), queues.untilFirst(this.place));
-      if (waited === 'late') return CONTENDED;
-    }
-    if (identity !== undefined) return yield* this.makeAttempts({ identity, lane: 0, number: 0 });
-    const prefix = prefixOf(
-      positionOf(must(operations[primaryOf(operations)], 'a transaction has a key').key),
-    );
-    const lane = lanes.take(prefix);
-    const result = yield* this.makeAttempts({ identity, lane, number: step.nextId() });
-    lanes.release(prefix, lane);
-    return result;
+    if (this.place.behind > 0) yield* keys.untilLastStart(this.scope, queues.untilFirst(this.place));
+    const primary = must(operations[primaryOf(operations)], 'a transaction has a key').key;
+    return yield* keys.lanes.asWriter(primary, identity, (writer) => this.makeAttempts(writer));
   }
 
   /** Runs after the response, and passes each key on to the next transaction. */
@@ -75,17 +61,17 @@ export class Transaction {
   }
 
   private *makeAttempts(writer: Writer): Flow<TransactionResult> {
-    const { env, caller } = this;
+    const { env, scope } = this;
     const { operations, trace = '', atMs } = this.request;
     let patienceMs = PATIENCE_MS;
     let turn: Turn | undefined;
     for (let number = 0; ; number++) {
-      const beganMs = env.flows.nowMs;
-      const attempt = new Attempt(env, { caller, operations, writer, trace, number, patienceMs, turn });
-      const result = yield* attempt.decide();
-      const tookMs = env.flows.nowMs - beganMs;
+      const beganMs = env.step.nowMs;
+      const attempt = new Attempt(env, { scope, operations, writer, trace, number, patienceMs, turn });
+      const result = yield* caught(attempt.decide());
+      const tookMs = env.step.nowMs - beganMs;
       this.attempts.push({
-        afterMs: Math.max(0, beganMs - (caller.deadlineMs - caller.timeoutMs)),
+        afterMs: Math.max(0, beganMs - (scope.deadlineMs - scope.timeoutMs)),
         tookMs,
         outcome: outcomeOf(result),
         blocked: attempt.obstacles.map(({ operation, intent }) => ({
@@ -95,7 +81,7 @@ export class Transaction {
       });
       if (typeof result !== 'string') {
         this.last = attempt;
-        return result;
+        return unlessFailed(result);
       }
 
       env.step.log('debug', 'transaction_conflict');
@@ -104,29 +90,23 @@ export class Transaction {
       const backoffMsMax = Math.min(BACKOFF_MS_MAX, tookMs + number + 1);
       if (number + 1 >= ATTEMPTS_WITHOUT_TURN)
         turn = { sinceMs: atMs, forMs: Math.ceil(Math.min(PATIENCE_MS, 4 * (tookMs + backoffMsMax))) };
-      const waited = yield* env.flows.until(lastStartOf(caller), this.giveWay(attempt, turn, backoffMsMax));
-      if (waited === 'late') return CONTENDED;
-      if (waited !== undefined) return uncommitted(waited);
+      yield* env.keys.untilLastStart(scope, this.giveWay(attempt, turn, backoffMsMax));
     }
   }
 
   /** The intents go first. Transactions that waited with theirs in place would deadlock until one was settled. */
-  private *giveWay(
-    attempt: Attempt,
-    turn: Turn | undefined,
-    backoffMsMax: number,
-  ): Flow<Unavailable | undefined> {
-    const { flows, settler, step } = this.env;
+  private *giveWay(attempt: Attempt, turn: Turn | undefined, backoffMsMax: number): Flow<void> {
+    const { scheduler, keys, step } = this.env;
     yield* attempt.cleanUp(turn);
-    const waits = attempt.obstacles.map(({ key, intent, ageMs }) => settler.waitFor(key, intent, ageMs));
-    const failure = firstFailure(yield* flows.all(waits));
-    yield* flows.sleep(new Prng(step.nextId() + step.nowMs * 1_000).next() * backoffMsMax);
-    return failure;
+    const waits = attempt.obstacles.map(({ key, intent, ageMs }) => keys.settler.waitFor(key, intent, ageMs));
+    const failed = (yield* scheduler.all(waits)).find((each) => each instanceof Failed);
+    yield* scheduler.sleep(new Prng(step.nextId() + step.nowMs * 1_000).next() * backoffMsMax);
+    if (failed !== undefined) throw new Failed(unsent(failed.failure));
   }
 }
 
-function outcomeOf(result: AttemptResult): AttemptReport['outcome'] {
+function outcomeOf(result: AttemptResult | Failed): AttemptReport['outcome'] {
   if (typeof result === 'string') return result;
-  if (result.kind === 'committed') return 'committed';
-  return 'outcome' in result.failure ? 'failed' : 'refused';
+  if (result instanceof Failed) return 'failed';
+  return result.kind === 'committed' ? 'committed' : 'refused';
 }

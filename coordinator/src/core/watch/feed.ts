@@ -3,7 +3,7 @@ import { latin1 } from '@circlet/shared/codec/bytes.ts';
 import type { SipKey } from '@circlet/shared/hash/siphash.ts';
 import type { Changed, ChangePosition } from '@circlet/shared/protocol/coordinator-node/changes.ts';
 import { HEARTBEAT_RETRY_MS } from '../cluster/node-view.ts';
-import type { Task } from './task-queue.ts';
+import type { Task } from '../flow/scheduler.ts';
 import { LAG_MS, type ResetReason, type WatchRange } from './contract.ts';
 import { nameOf } from './cursor.ts';
 import { Expiries } from './expiries.ts';
@@ -82,7 +82,7 @@ export class Feed implements PollListener {
     this.unread = new UnreadKeys(env, 'live', this);
     this.name = nameOf(range);
     env.feeds.set(this.name, this);
-    env.tasks.add(this);
+    env.scheduler.wake(this);
   }
 
   /** Adds a stream, which must itself fetch all that the owners have reported so far. */
@@ -109,7 +109,7 @@ export class Feed implements PollListener {
     this.isLate = this.unread.isLate;
     this.unread.startReads();
     for (const poller of this.pollers.values()) poller.advance(this.unread.hasRoom);
-    for (const stream of this.streams.keys()) if (!stream.isSteady) this.env.tasks.add(stream);
+    for (const stream of this.streams.keys()) if (!stream.isSteady) this.env.scheduler.wake(stream);
   }
 
   onKeys(node: string, since: ChangePosition, keys: Changed['keys'], lateMs: number): void {
@@ -154,7 +154,7 @@ export class Feed implements PollListener {
     if (eras !== undefined && last !== undefined && last.version !== version) eras.inStep = ++this.era;
     if (expiresAtMs >= this.expiries.get(name)) return;
     this.expiries.set(name, expiresAtMs);
-    this.env.tasks.add(this);
+    this.env.scheduler.wake(this);
   }
 
   private checkExpiry(): void {

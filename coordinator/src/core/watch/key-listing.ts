@@ -1,6 +1,7 @@
 import { compareBytes, latin1 } from '@circlet/shared/codec/bytes.ts';
 import { prefixEnd } from '@circlet/shared/protocol/coordinator-node/listing.ts';
-import { backoffMs, type Task } from './task-queue.ts';
+import type { Task } from '../flow/scheduler.ts';
+import { backoffMs } from './backoff.ts';
 import type { WatchRange } from './contract.ts';
 import type { UnreadEnv, UnreadKeys } from './unread.ts';
 
@@ -48,7 +49,7 @@ export class KeyListing {
       isWanted: () => !unread.isClosed,
       done: (page) => {
         this.isPending = false;
-        env.tasks.add(this.stream);
+        env.scheduler.wake(this.stream);
         const isStuck = page?.next !== undefined && compareBytes(page.next, from) <= 0;
         // After `synced` a client drops the keys that were not sent, so no vnode may be missing (rule 36).
         if (page === undefined || page.missing.length > 0 || isStuck)

@@ -8,13 +8,14 @@ import {
 } from '@circlet/shared/protocol/coordinator-node/changes.ts';
 import type { ClusterState } from '../cluster/cluster-state.ts';
 import type { Step } from '../step.ts';
-import { type TaskQueue, backoffMs, type Task } from './task-queue.ts';
+import type { Scheduler, Task } from '../flow/scheduler.ts';
+import { backoffMs } from './backoff.ts';
 import { LAG_MS, type WatchRange } from './contract.ts';
 
 export interface PollerEnv {
   readonly step: Step;
   readonly clusterState: Pick<ClusterState, 'isUsable' | 'isSettled' | 'node'>;
-  readonly tasks: TaskQueue;
+  readonly scheduler: Scheduler;
   /** The pollers that await a reply, by message id. */
   readonly asked: Map<number, Poller>;
   /** By node: since when a boot has been asked for a position without answering. An earlier release never does. */
@@ -121,7 +122,7 @@ export class Poller {
     const lateMs = Math.min(this.lateMs, this.env.step.nowMs + LAG_MS);
     this.cancel();
     this.env.unanswered.delete(this.node);
-    this.env.tasks.add(listener);
+    this.env.scheduler.wake(listener);
     if (status === 'reaped' || status === 'lost') {
       listener.onOutdated(status === 'lost' ? 'disk' : 'reaped');
       return;

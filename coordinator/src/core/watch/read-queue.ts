@@ -1,7 +1,7 @@
 import { assert } from '@circlet/shared/assert.ts';
 import type { FullKey } from '@circlet/shared/ring/key.ts';
 import type { ListResponse } from '../list/page.ts';
-import type { TaskQueue, Task } from './task-queue.ts';
+import type { Scheduler, Task } from '../flow/scheduler.ts';
 import type { KeyRead } from './key-read.ts';
 import type { Reads } from './reads.ts';
 
@@ -41,7 +41,7 @@ const PAGES_MAX = 4;
  * every stream in order (rule 34), and all who wait for a key share its next read.
  */
 export class ReadQueue implements Task {
-  private readonly tasks: TaskQueue;
+  private readonly scheduler: Scheduler;
   private readonly reads: Reads;
   /** The keys that are being read or have waiting callers. */
   private readonly keys = new Map<string, QueuedKey>();
@@ -54,8 +54,8 @@ export class ReadQueue implements Task {
   private readonly pages = new Set<PageCaller>();
   private pagesRunning = 0;
 
-  constructor(tasks: TaskQueue, reads: Reads) {
-    this.tasks = tasks;
+  constructor(scheduler: Scheduler, reads: Reads) {
+    this.scheduler = scheduler;
     this.reads = reads;
   }
 
@@ -64,7 +64,7 @@ export class ReadQueue implements Task {
     this.keys.set(name, queued);
     queued.waiting.push(caller);
     if (!queued.isRunning) this.pools[caller.pool].ready.add(queued);
-    this.tasks.add(this);
+    this.scheduler.wake(this);
   }
 
   /** Whether any watch is reading the key, or waits to. */
@@ -74,7 +74,7 @@ export class ReadQueue implements Task {
 
   list(caller: PageCaller): void {
     this.pages.add(caller);
-    this.tasks.add(this);
+    this.scheduler.wake(this);
   }
 
   advance(): void {
@@ -91,7 +91,7 @@ export class ReadQueue implements Task {
       this.pagesRunning++;
       this.reads.list(caller.from, caller.end, (page) => {
         this.pagesRunning--;
-        this.tasks.add(this);
+        this.scheduler.wake(this);
         if (caller.isWanted()) caller.done(page);
       });
     }
@@ -116,7 +116,7 @@ export class ReadQueue implements Task {
       for (const caller of queued.waiting) this.pools[caller.pool].ready.add(queued);
       if (queued.waiting.length === 0) this.keys.delete(queued.name);
       for (const caller of callers) if (caller.isWanted()) caller.done(keyRead);
-      this.tasks.add(this);
+      this.scheduler.wake(this);
     });
   }
 }

@@ -1,6 +1,10 @@
 import { isAtomicKey } from '@circlet/shared/atomic/key.ts';
 import type { FullKey } from '@circlet/shared/ring/key.ts';
-import type { AtomicExecutor } from '../atomic/atomic-executor.ts';
+import type { AtomicKeys } from '../atomic/atomic-keys.ts';
+import { liveValue } from '../atomic/results.ts';
+import { scopeOf } from '../atomic/scope.ts';
+import { Failed, type Flow } from '../flow/flow.ts';
+import type { Scheduler } from '../flow/scheduler.ts';
 import type { ClusterState } from '../cluster/cluster-state.ts';
 import { ListOperation } from '../list/listing.ts';
 import type { ListResponse } from '../list/page.ts';
@@ -35,22 +39,25 @@ export class QuorumReads implements Reads {
   private readonly clusterState: ClusterState;
   private readonly operations: Operations;
   private readonly requests: ActiveRequests;
-  private readonly atomicExecutor: AtomicExecutor;
+  private readonly scheduler: Scheduler;
+  private readonly atomicKeys: AtomicKeys;
   /** The time of the streams' requests minus the monotonic clock. */
   private zeroMs = 0;
 
   constructor(
     step: Step,
+    scheduler: Scheduler,
     clusterState: ClusterState,
     operations: Operations,
     requests: ActiveRequests,
-    atomicExecutor: AtomicExecutor,
+    atomicKeys: AtomicKeys,
   ) {
     this.step = step;
     this.clusterState = clusterState;
     this.operations = operations;
     this.requests = requests;
-    this.atomicExecutor = atomicExecutor;
+    this.scheduler = scheduler;
+    this.atomicKeys = atomicKeys;
   }
 
   get atMs(): number {
@@ -62,28 +69,24 @@ export class QuorumReads implements Reads {
   }
 
   get(key: FullKey, reportedBy: string | undefined, done: (keyRead: KeyRead | undefined) => void): void {
-    const { step, operations, requests, atMs } = this;
-    if (!this.clusterState.isConnected) {
-      done(undefined);
-      return;
-    }
-    // The ids of clients' requests are positive.
-    const id = -step.nextId();
-    if (isAtomicKey(key)) {
-      const request = { id, key, action: { kind: 'get' as const }, atMs, timeoutMs: TIMEOUT_MS };
-      this.atomicExecutor.get(request, (result, read) => {
-        requests.close(id);
-        const value = result.kind === 'found' ? { ...result, atMs } : undefined;
-        done(read && atomicKeyReadOf(operations.digestKey, key, value, read));
-      });
-      return;
-    }
-    const { quorum } = this;
-    const request = { kind: 'get' as const, id, key, quorum, atMs, atLeast: undefined, reportedBy };
-    requests.read(request, step.nowMs + TIMEOUT_MS, (result) => {
-      requests.close(id);
-      done(result.kind === 'read' ? keyReadOf(operations.digestKey, key, result.read) : undefined);
-    });
+    if (!this.clusterState.isConnected) return done(undefined);
+    const read = isAtomicKey(key) ? this.readAtomic(key) : this.read(key, reportedBy);
+    this.scheduler.start(read, (result) => done(result instanceof Failed ? undefined : result));
+  }
+
+  private *readAtomic(key: FullKey): Flow<KeyRead> {
+    const { atMs } = this;
+    const scope = scopeOf('internal', { atMs, timeoutMs: TIMEOUT_MS }, this.step.nowMs);
+    const read = yield* this.atomicKeys.get(scope, key);
+    const value = liveValue(read.value);
+    return atomicKeyReadOf(this.operations.digestKey, key, value && { ...value, atMs }, read);
+  }
+
+  private *read(key: FullKey, reportedBy: string | undefined): Flow<KeyRead> {
+    const { quorum, atMs } = this;
+    const action = { quorum, atMs, atLeast: undefined, deadlineMs: this.step.nowMs + TIMEOUT_MS, reportedBy };
+    const { read } = yield* this.requests.read('internal', key, action);
+    return keyReadOf(this.operations.digestKey, key, read);
   }
 
   list(from: Uint8Array, end: Uint8Array, done: (page: ListResponse | undefined) => void): void {

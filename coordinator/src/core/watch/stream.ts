@@ -91,7 +91,7 @@ export class Stream implements JoinedStream, PollListener {
   /** The last batch told the client that it is current. It is false while `listing` is set. */
   private wasCurrent = false;
 
-  constructor(env: StreamEnv, { key, isPrefix, cursor: text }: WatchRequest) {
+  constructor(env: StreamEnv, { key, isPrefix, cursor: text }: Omit<WatchRequest, 'stream'>) {
     this.env = env;
     this.range = { key, isPrefix };
     this.unread = new UnreadKeys(env, 'backlog', this);
@@ -104,7 +104,7 @@ export class Stream implements JoinedStream, PollListener {
     this.resumed = cursor.positions;
     // Only a read tells when the key expires, and it may have expired meanwhile.
     if (!isPrefix) this.unread.add(latin1(key));
-    env.tasks.add(this);
+    env.scheduler.wake(this);
   }
 
   get isSteady(): boolean {
@@ -114,12 +114,12 @@ export class Stream implements JoinedStream, PollListener {
   onPull(answer: (response: WatchResponse) => void): void {
     // The tick that notices the deadline may come that much later.
     this.pull = { answer, untilMs: this.env.step.nowMs + HEARTBEAT_MS - HEARTBEAT_RETRY_MS };
-    this.env.tasks.add(this);
+    this.env.scheduler.wake(this);
   }
 
   tick(): void {
     this.unread.retry();
-    this.env.tasks.add(this);
+    this.env.scheduler.wake(this);
   }
 
   close(): void {
@@ -193,7 +193,7 @@ export class Stream implements JoinedStream, PollListener {
     this.last = undefined;
     this.wasCurrent = false;
     this.feed?.join(this);
-    env.tasks.add(this);
+    env.scheduler.wake(this);
   }
 
   private keep(keyRead: KeyRead): void {
@@ -202,7 +202,7 @@ export class Stream implements JoinedStream, PollListener {
     this.last = { name, version };
     this.unsentBytes += bytes - (this.unsent.get(name)?.bytes ?? 0);
     this.unsent.set(name, keyRead);
-    this.env.tasks.add(this);
+    this.env.scheduler.wake(this);
   }
 
   private get fullness(): number {
@@ -295,7 +295,7 @@ export class Stream implements JoinedStream, PollListener {
     this.pull = this.unsentReset = undefined;
     this.wasCurrent = isCurrent;
     // A stream that was paused or has left its feed can go on now.
-    if (this.fullness >= 0.5 || this.phase.kind === 'detached') env.tasks.add(this);
+    if (this.fullness >= 0.5 || this.phase.kind === 'detached') env.scheduler.wake(this);
     this.clearUnsent();
     pull.answer({ kind: 'watchBatch', events, cursor: this.cursor(), isCurrent });
   }

@@ -3,13 +3,14 @@ import { fromLatin1 } from '@circlet/shared/codec/bytes.ts';
 import { type ChangePosition, ORIGIN } from '@circlet/shared/protocol/coordinator-node/changes.ts';
 import { NO_DIGEST } from '@circlet/shared/protocol/coordinator-node/replica.ts';
 import type { Step } from '../step.ts';
-import { type TaskQueue, backoffMs, type Task } from './task-queue.ts';
+import type { Scheduler, Task } from '../flow/scheduler.ts';
+import { backoffMs } from './backoff.ts';
 import type { ReadPool, ReadQueue } from './read-queue.ts';
 import type { KeyRead } from './key-read.ts';
 
 export interface UnreadEnv {
   readonly step: Step;
-  readonly tasks: TaskQueue;
+  readonly scheduler: Scheduler;
   readonly readQueue: ReadQueue;
 }
 
@@ -150,7 +151,7 @@ export class UnreadKeys {
         isWanted: () => !this.isClosed,
         done: (keyRead) => {
           this.running--;
-          this.env.tasks.add(this.reader);
+          this.env.scheduler.wake(this.reader);
           if (keyRead === undefined) this.onFailure(entry, reports);
           else this.onRead(entry, keyRead, era);
         },

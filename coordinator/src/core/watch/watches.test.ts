@@ -19,6 +19,7 @@ import {
 import { NodeView } from '../cluster/node-view.ts';
 import type { ListResponse } from '../list/page.ts';
 import { type CoordinatorTimer, Step } from '../step.ts';
+import { Scheduler } from '../flow/scheduler.ts';
 import type { WatchBatch, WatchEvent } from './contract.ts';
 import { decodeCursor, encodeCursor, isCursor } from './cursor.ts';
 import { type KeyRead, keyReadOf } from './key-read.ts';
@@ -49,13 +50,16 @@ class Rig {
   private readonly step = new Step();
   private readonly clients: Client[] = [];
   private timers: { atMs: number; timer: CoordinatorTimer }[] = [];
+  private readonly scheduler: Scheduler;
   private readonly watches: Watches;
 
   constructor() {
     const { step } = this;
     for (const view of this.views.values()) view.recordMessage('boot', 0);
+    this.scheduler = new Scheduler(this.step);
     this.watches = new Watches(
       step,
+      this.scheduler,
       this.cluster,
       {
         get atMs() {
@@ -73,7 +77,7 @@ class Rig {
   run(event: (watches: Watches) => void): void {
     this.step.begin({ monoMs: this.nowMs, wallMs: 0 });
     event(this.watches);
-    this.watches.advance();
+    this.scheduler.run();
     const answered: Client[] = [];
     for (const effect of this.step.effects) {
       if (effect.kind === 'send' && effect.message.kind === 'changes')

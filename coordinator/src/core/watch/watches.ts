@@ -6,8 +6,8 @@ import type { FullKey } from '@circlet/shared/ring/key.ts';
 import { positionOf, vnodeOf } from '@circlet/shared/ring/position.ts';
 import type { Ring } from '@circlet/shared/ring/topology.ts';
 import type { ClusterState } from '../cluster/cluster-state.ts';
+import type { Scheduler } from '../flow/scheduler.ts';
 import type { Step } from '../step.ts';
-import { TaskQueue } from './task-queue.ts';
 import type { WatchBatch, WatchPull, WatchRange, WatchRequest } from './contract.ts';
 import { nameOf } from './cursor.ts';
 import { Feed } from './feed.ts';
@@ -27,17 +27,15 @@ type Cluster = StreamEnv['clusterState'] & Pick<ClusterState, 'ring' | 'sendTopo
  * It has no timer of its own except for an expiry: timeouts and retries go by the coordinator's tick.
  */
 export class Watches {
-  /** Locks share it, because they and their watches wake each other. */
-  readonly tasks = new TaskQueue();
   private readonly env: StreamEnv;
   private readonly clusterState: Cluster;
   private readonly reads: Reads;
-  private readonly streams = new Map<number, Stream>();
+  /** A client's stream has its number, and an internal one a symbol. */
+  private readonly streams = new Map<number | symbol, Stream>();
   /** The owner set that all prefixes share, which takes a pass over the ring to compute. */
   private whole: { readonly ring: Ring; readonly ownerSet: OwnerSet } | undefined;
 
-  constructor(step: Step, clusterState: Cluster, reads: Reads, clusterKey: SipKey) {
-    const { tasks } = this;
+  constructor(step: Step, scheduler: Scheduler, clusterState: Cluster, reads: Reads, clusterKey: SipKey) {
     this.clusterState = clusterState;
     this.reads = reads;
     this.env = {
@@ -45,8 +43,8 @@ export class Watches {
       clusterState,
       clusterKey,
       reads,
-      tasks,
-      readQueue: new ReadQueue(tasks, reads),
+      scheduler,
+      readQueue: new ReadQueue(scheduler, reads),
       asked: new Map(),
       unanswered: new Map(),
       feeds: new Map(),
@@ -54,7 +52,7 @@ export class Watches {
     };
   }
 
-  open(request: WatchRequest): void {
+  open(request: Omit<WatchRequest, 'stream'> & { readonly stream: number | symbol }): void {
     this.reads.setTime(request.atMs);
     this.streams.set(request.stream, new Stream(this.env, request));
   }
@@ -68,8 +66,7 @@ export class Watches {
 
   /** Watches one key for another part of the machine. Returns the function that ends the watch. */
   follow(key: FullKey, atMs: number, onBatch: (batch: WatchBatch) => void): () => void {
-    // The streams of clients have positive ids.
-    const stream = -this.env.step.nextId();
+    const stream = Symbol('internal');
     const pull = (): void =>
       this.streams.get(stream)?.onPull((response) => {
         if (response.kind === 'watchEnded') return;
@@ -81,27 +78,22 @@ export class Watches {
     return () => this.close(stream);
   }
 
-  close(stream: number): void {
+  close(stream: number | symbol): void {
     this.streams.get(stream)?.close();
     this.streams.delete(stream);
-  }
-
-  /** Does the work that the current event has caused. Call at the end of every event. */
-  advance(): void {
-    this.env.tasks.run();
   }
 
   tick(): void {
     for (const feed of this.env.feeds.values()) {
       feed.unread.retry();
-      this.env.tasks.add(feed);
+      this.env.scheduler.wake(feed);
     }
     for (const stream of this.streams.values()) stream.tick();
   }
 
   onExpiry(name: string): void {
     const feed = this.env.feeds.get(name);
-    if (feed !== undefined) this.env.tasks.add(feed);
+    if (feed !== undefined) this.env.scheduler.wake(feed);
   }
 
   onChanged(from: FrameHeader, reply: Changed): void {

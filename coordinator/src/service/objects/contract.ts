@@ -107,5 +107,5 @@ export interface ObjectServiceOptions extends Presenter {
   /** Logs an error that indicates a bug or corrupt data. */
   readonly alarm: (event: string, error: unknown) => void;
   /** Marks the requests as the coordinator's own (for the bucket registry) rather than a client's. */
-  readonly isInternal?: true;
+  readonly isForRegistry?: true;
 }

@@ -14,11 +14,11 @@ export async function submit(
   { reports }: Explainable,
 ): Promise<ClientResponse> {
   try {
-    const { port, isInternal } = options;
+    const { port, isForRegistry } = options;
     const isExplained = reports !== undefined;
     const response = await port.submit(
-      isExplained || isInternal
-        ? { ...request, ...(isExplained && { isExplained }), ...(isInternal && { isInternal }) }
+      isExplained || isForRegistry
+        ? { ...request, ...(isExplained && { isExplained }), ...(isForRegistry && { isForRegistry }) }
         : request,
     );
     reports?.push(...(response.reports ?? []));

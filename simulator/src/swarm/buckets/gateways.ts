@@ -169,7 +169,7 @@ export class Gateways {
         const key = latin1(splitKey(request.key).key);
         const hasRead =
           (request.kind === 'write' || response.kind === 'read') && response.isDegraded !== true;
-        if (request.isInternal === true)
+        if (request.isForRegistry === true)
           gateway.knowsBuckets ||= response.kind === 'read' && response.read.isPartial !== true;
         else if (!hasRead || !isClear)
           gateway.degradedReads.set(key, (gateway.degradedReads.get(key) ?? 0) + 1);

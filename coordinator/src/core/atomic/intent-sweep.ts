@@ -1,21 +1,23 @@
 import { isAtomicKey } from '@circlet/shared/atomic/key.ts';
 import { fromLatin1, latin1 } from '@circlet/shared/codec/bytes.ts';
 import type { FullKey } from '@circlet/shared/ring/key.ts';
+import type { Scheduler } from '../flow/scheduler.ts';
+import type { Settler } from './settler.ts';
 
 const RUNNING_MAX = 256;
 /** The nodes name further keys again. */
 const WAITING_MAX = 8_192;
 
-type Settle = (key: FullKey, done: () => void) => void;
-
 /** Settles the intents that nodes report (rule 55), in the order of arrival, and once for all replicas of a key. */
 export class IntentSweep {
-  private readonly settle: Settle;
+  private readonly scheduler: Scheduler;
+  private readonly settler: Settler;
   private readonly waiting = new Set<string>();
   private readonly running = new Set<string>();
 
-  constructor(settle: Settle) {
-    this.settle = settle;
+  constructor(scheduler: Scheduler, settler: Settler) {
+    this.scheduler = scheduler;
+    this.settler = settler;
   }
 
   add(keys: readonly FullKey[]): void {
@@ -30,7 +32,8 @@ export class IntentSweep {
       if (this.running.size >= RUNNING_MAX) return;
       this.waiting.delete(name);
       this.running.add(name);
-      this.settle(fromLatin1(name), () => this.running.delete(name));
+      // If this fails, the nodes name the key again.
+      this.scheduler.start(this.settler.settleKey(fromLatin1(name)), () => this.running.delete(name));
     }
   }
 }

@@ -1,0 +1,109 @@
+import { hasExpired } from '@circlet/shared/atomic/register.ts';
+import type { FullKey } from '@circlet/shared/ring/key.ts';
+import { isOnPrimary } from '@circlet/shared/transaction/intent.ts';
+import { dropped, resolved } from '@circlet/shared/transaction/resolve.ts';
+import { contended } from '../client.ts';
+import { caught, Failed, type Flow } from '../flow/flow.ts';
+import type { Scheduler } from '../flow/scheduler.ts';
+import type { ActiveRequests } from '../request/active-requests.ts';
+import { unsent } from '../request/run.ts';
+import type { Operations } from '../rpc/operations.ts';
+import type { Step } from '../step.ts';
+import { commandOf } from './command.ts';
+import type { AtomicAction, AtomicResult, AtomicWriteAction } from './contract.ts';
+import { clockFor } from './expiry-clock.ts';
+import { Lanes } from './lanes.ts';
+import { Registers } from './registers.ts';
+import { type RegisterRead, resultOfRead, resultOfVerdict, type Voted, withoutOutcome } from './results.ts';
+import { lastStartOf, type Scope } from './scope.ts';
+import { Settler } from './settler.ts';
+
+/** A result for which a majority has answered, and what the key held then. */
+export interface Decided {
+  readonly result: AtomicResult;
+  readonly after: RegisterRead;
+}
+
+/**
+ * Reads and writes single atomic keys, whether or not a transaction has an intent on them. Clients' requests, locks, watches
+ * and transactions are all built on this:
+ *
+ *    AtomicKeys -> Settler -> Registers -> ConsensusRun -> ConsensusOperation
+ */
+export class AtomicKeys {
+  readonly registers: Registers;
+  readonly settler: Settler;
+  readonly lanes = new Lanes();
+  private readonly step: Step;
+  private readonly scheduler: Scheduler;
+  private readonly operations: Operations;
+
+  constructor(step: Step, scheduler: Scheduler, operations: Operations, requests: ActiveRequests) {
+    this.step = step;
+    this.scheduler = scheduler;
+    this.operations = operations;
+    this.registers = new Registers(step, operations, requests);
+    this.settler = new Settler(step, scheduler, this.registers);
+  }
+
+  *run(scope: Scope, key: FullKey, action: AtomicAction): Flow<Decided> {
+    if (action.kind === 'get') {
+      const after = yield* this.get(scope, key);
+      return { result: resultOfRead(after.value), after };
+    }
+    const after = yield* this.write(scope, key, action);
+    const result = this.registers.unlessDamaged('unknown', () => resultOfVerdict(after, action.kind));
+    return { result, after };
+  }
+
+  /** Returns what a key holds. The value has no intent. */
+  *get(scope: Scope, key: FullKey): Flow<RegisterRead> {
+    for (;;) {
+      const read = yield* this.registers.read(scope, key);
+      const { intent } = read.value;
+      if (intent === undefined) return read;
+      const result = yield* this.throughIntent(scope, key, read);
+      if (!hasExpired(result.value, clockFor(this.operations.ring, scope.atMs))) return result;
+      // Expiry is a write (rule 30), so it waits for the intent like any other. If the get said "absent" now, one with a
+      // slower clock could show the value again.
+      const waited = yield* caught(this.untilLastStart(scope, this.settler.waitFor(key, intent, 0)));
+      if (waited instanceof Failed) throw new Failed(withoutOutcome(waited.failure));
+    }
+  }
+
+  /** Chooses between the old and the new value, in at most two more reads (rule 51). */
+  private *throughIntent(scope: Scope, key: FullKey, read: RegisterRead): Flow<RegisterRead> {
+    const { intent } = read.value;
+    if (intent?.write === undefined) return { ...read, value: dropped(read.value) };
+    const primary = isOnPrimary(intent) ? read : yield* this.registers.read(scope, intent.primary);
+    if (primary.value.intent?.id === intent.id)
+      return { ...read, value: resolved(read.value, primary.value) };
+    // The transaction is over, but need not have been aborted: it may have been applied between these two reads, and its
+    // client told so. If its intent is still there, it was aborted. Any other intent was prepared during this get, on
+    // what the key held at that moment.
+    const again = yield* this.registers.read(scope, key);
+    return { ...again, value: dropped(again.value) };
+  }
+
+  /** A blocked write keeps its lane and its number, so that an earlier proposal that arrives late still counts once. */
+  private write(scope: Scope, key: FullKey, action: AtomicWriteAction): Flow<Voted> {
+    return this.lanes.asWriter(key, action.identity, (writer) =>
+      this.registers.propose(scope, commandOf(scope, key, action, writer), {
+        waitForIntent: (blocked) => this.waitForIntent(scope, key, blocked),
+      }),
+    );
+  }
+
+  private *waitForIntent(scope: Scope, key: FullKey, { value, reply }: Voted): Flow<void> {
+    this.step.log('debug', 'atomic_blocked');
+    const waited = yield* caught(
+      this.untilLastStart(scope, this.settler.waitFor(key, value.intent, reply.detail)),
+    );
+    if (waited instanceof Failed) throw new Failed(unsent(waited.failure));
+  }
+
+  /** Waits for other requests for as long as this one can afford, and then fails as `contended`. */
+  untilLastStart<T>(scope: Scope, wait: Flow<T>): Flow<T> {
+    return this.scheduler.until(lastStartOf(scope), wait, () => new Failed(contended('none')));
+  }
+}

@@ -1,0 +1,30 @@
+import { TIMEOUT_MS_DEFAULT } from '@circlet/shared/protocol/limits.ts';
+import type { Origin } from '../request/origin.ts';
+
+/** What all operations of one request for atomic keys share. */
+export interface Scope {
+  readonly origin: Origin;
+  /** The time against which expiry is judged, in milliseconds since 1970. */
+  readonly atMs: number;
+  readonly timeoutMs: number;
+  /** By the monotonic clock. */
+  readonly deadlineMs: number;
+}
+
+export function scopeOf(
+  origin: Origin,
+  { atMs, timeoutMs }: Pick<Scope, 'atMs' | 'timeoutMs'>,
+  nowMs: number,
+): Scope {
+  return { origin, atMs, timeoutMs, deadlineMs: nowMs + timeoutMs };
+}
+
+/** Returns the scope of work on an intent. No client's clock is at hand, so its time lets no value expire. */
+export function settlingScope(nowMs: number): Scope {
+  return scopeOf('internal', { atMs: 0, timeoutMs: TIMEOUT_MS_DEFAULT }, nowMs);
+}
+
+/** Returns when a request stops waiting for others. One that went on later might run into its deadline with an unknown outcome. */
+export function lastStartOf({ deadlineMs, timeoutMs }: Scope): number {
+  return deadlineMs - timeoutMs / 5;
+}

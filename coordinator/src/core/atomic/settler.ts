@@ -1,0 +1,114 @@
+import type { TransactionStep, Turn } from '@circlet/shared/protocol/coordinator-node/transaction-step.ts';
+import type { FullKey } from '@circlet/shared/ring/key.ts';
+import type { Commit, Intent } from '@circlet/shared/transaction/intent.ts';
+import { callback, caught, type Failed, type Flow, unlessFailed } from '../flow/flow.ts';
+import type { Scheduler } from '../flow/scheduler.ts';
+import type { Step } from '../step.ts';
+import { commandOfStep } from './command.ts';
+import type { Registers } from './registers.ts';
+import type { Voted } from './results.ts';
+import { settlingScope } from './scope.ts';
+
+/** An intent on a key. */
+export type Held = Commit['others'][number];
+type Transaction = Pick<Intent, 'primary' | 'id'>;
+
+/** The pauses between two reads of a key that a request waits for. They grow with the wait. */
+const POLL_MS = { min: 1, max: 50 };
+
+/** Ends intents, the coordinator's own and those that others have left (rule 49). */
+export class Settler {
+  private readonly step: Step;
+  private readonly scheduler: Scheduler;
+  private readonly registers: Registers;
+  /** One flow watches an intent for all requests, and one applies a transaction for all its keys. */
+  private readonly waiting = new Map<string, ((result: void | Failed) => void)[]>();
+
+  constructor(step: Step, scheduler: Scheduler, registers: Registers) {
+    this.step = step;
+    this.scheduler = scheduler;
+    this.registers = registers;
+  }
+
+  /** Brings a key's replicas up to date, and settles its intent if its coordinator does not. */
+  *settleKey(key: FullKey): Flow<void> {
+    const { value, reply } = yield* this.registers.readThroughLead(settlingScope(this.step.nowMs), key);
+    yield* this.waitFor(key, value.intent, reply.detail);
+  }
+
+  /** Waits until the key no longer has this intent, and settles it once its coordinator has had its time. */
+  *waitFor(key: FullKey, intent: Intent | undefined, ageMs: number): Flow<void> {
+    if (intent !== undefined) yield* this.once(`watch ${intent.mark}`, this.watch(key, intent, ageMs));
+  }
+
+  /** Runs a flow, or waits for the one of this name that is running. */
+  private once(name: string, flow: Flow<void>): Flow<void> {
+    return callback<void>((done) => {
+      const waiters = this.waiting.get(name) ?? [];
+      waiters.push(done);
+      if (waiters.length > 1) return;
+      this.waiting.set(name, waiters);
+      this.scheduler.start(flow, (result) => {
+        this.waiting.delete(name);
+        for (const waiter of waiters) waiter(result);
+      });
+    });
+  }
+
+  private *watch(key: FullKey, intent: Intent, ageMs: number): Flow<void> {
+    const { step } = this;
+    const beganMs = step.nowMs;
+    while (ageMs + step.nowMs - beganMs < intent.patienceMs) {
+      yield* this.scheduler.sleep(Math.min(POLL_MS.max, POLL_MS.min + (step.nowMs - beganMs) / 2));
+      const { value } = yield* this.registers.read(settlingScope(step.nowMs), key);
+      if (value.intent?.mark !== intent.mark) return;
+    }
+    const outcome = yield* this.settle(intent, [{ key, mark: intent.mark }]);
+    step.log('debug', 'intent_settled', { outcome });
+  }
+
+  /**
+   * Asks the primary to abort, and ends these intents as it has decided. If the primary is silent, this fails and ends none:
+   * it may have committed, and dropping an intent would then undo half of an acknowledged transaction (rule 44).
+   */
+  *settle(transaction: Transaction, held: readonly Held[]): Flow<'applied' | 'dropped'> {
+    const { primary, id } = transaction;
+    const abort = yield* this.run(primary, { kind: 'abort', id, refusal: undefined });
+    const commit = abort.reply.verdict === 'committed' ? abort.value.intent?.commit : undefined;
+    // A prepare that has run again after its apply carries the transaction's id too. Applying it would count it twice.
+    const named = new Set([id, ...(commit?.others ?? []).map(({ mark }) => mark)]);
+    const dropped = yield* caught(this.drop(held.filter(({ mark }) => !named.has(mark))));
+    if (commit !== undefined) yield* this.once(`apply ${id}`, this.apply(transaction, commit));
+    unlessFailed(dropped);
+    return commit === undefined ? 'dropped' : 'applied';
+  }
+
+  /**
+   * The primary is last, because the decision goes with its intent. If it went first, whoever met one of the others would
+   * find no commit, and drop it. `onTried` gets each key when its step has ended.
+   */
+  *apply({ primary, id }: Transaction, commit: Commit, onTried?: (key: FullKey) => void): Flow<void> {
+    const applyTo = (held: Held) => this.applyOne(held, commit, onTried);
+    (yield* this.scheduler.all(commit.others.map(applyTo))).forEach(unlessFailed);
+    yield* applyTo({ key: primary, mark: id });
+  }
+
+  private *applyOne({ key, mark }: Held, { revision }: Commit, onTried?: (key: FullKey) => void): Flow<void> {
+    try {
+      yield* this.run(key, { kind: 'apply', mark, revision });
+    } finally {
+      onTried?.(key);
+    }
+  }
+
+  /** The caller knows that no commit will ever name these intents. */
+  *drop(held: readonly Held[], turn?: Turn): Flow<void> {
+    const drops = held.map(({ key, mark }) => this.run(key, { kind: 'drop', mark }, turn));
+    (yield* this.scheduler.all(drops)).forEach(unlessFailed);
+  }
+
+  private run(key: FullKey, step: TransactionStep, turn?: Turn): Flow<Voted> {
+    const scope = settlingScope(this.step.nowMs);
+    return this.registers.propose(scope, commandOfStep(scope, key, step, { turn }));
+  }
+}
