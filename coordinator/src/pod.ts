@@ -46,7 +46,7 @@ import type { OperationReport, OperationEvent } from './core/rpc/report.ts';
 import { InFlight } from './core/rpc/in-flight.ts';
 import type { ListResponse, ListRequest } from './core/list/page.ts';
 import type { LockRequest, LockResponse } from './core/locks/contract.ts';
-import type { CoordinatorTimer } from './core/step.ts';
+import type { CoordinatorTimer } from './core/cycle.ts';
 import type {
   SnapshotRequest,
   SnapshotResponse,
@@ -464,7 +464,7 @@ export class CoordinatorPod implements CoordinatorPort, AdminPort, DiagnosticsPo
   }
 
   private settle(id: number, response: CoordinatorResponse): void {
-    if (response.kind === 'step') {
+    if (response.kind === 'operationEvent') {
       if (response.type === 'begun') this.pending.get(id)?.begun?.push(response.report);
       this.traces?.onEvent(id, response);
       return;
@@ -511,7 +511,7 @@ function clientRequestOf(request: Submission, { id, isTraced, traceBuffer }: Pen
       isLww,
     } satisfies AllFields<typeof request>;
   }
-  const { kind, intent, write, context, isLww, keepsTtl, returnValue } = request;
+  const { kind, writeKind, write, context, isLww, keepsTtl, returnValue } = request;
   return {
     kind,
     id,
@@ -521,7 +521,7 @@ function clientRequestOf(request: Submission, { id, isTraced, traceBuffer }: Pen
     isTraced,
     traceBuffer,
     isForRegistry,
-    intent,
+    writeKind,
     write,
     context,
     isLww,

@@ -29,7 +29,7 @@ import type { ClientResponse } from '../src/core/responses.ts';
 import { callback, Failed, type Flow } from '../src/core/flow/flow.ts';
 import { Scheduler } from '../src/core/flow/scheduler.ts';
 import type { Read, ReadAction } from '../src/core/request/active-requests.ts';
-import { Step } from '../src/core/step.ts';
+import { Cycle } from '../src/core/cycle.ts';
 import { flowOf } from '../src/core/kinds/flow-of.ts';
 import { isAllOnOwners } from '../src/core/request/last-write.ts';
 import type { Run, RunEnv, WriteAction } from '../src/core/request/run.ts';
@@ -77,7 +77,7 @@ export class MemoryPort implements CoordinatorPort {
   private readonly states = new Map<string, KeyState>();
   private readonly atomicKeys = new MemoryAtomicKeys();
   private counter = 0;
-  private readonly scheduler = new Scheduler(new Step());
+  private readonly scheduler = new Scheduler(new Cycle());
   private readonly env: RunEnv = {
     read: (run, action) =>
       this.perform(run, { ...action, kind: 'read' }, (failure) =>

@@ -96,7 +96,7 @@ function stepsOf({ key, number: n }: Ingredients): fc.Arbitrary<MessageOf<'propo
   const revision = fc.record({ epoch: n, count: n });
   const commit = fc.record({ revision, others: fc.array(fc.record({ key, mark }), { maxLength: 2 }) });
   const refusal = fc.record({ index: n, verdict: fc.constant('wrong_type'), detail: n, tag: orAbsent(mark) });
-  const numbers = { attempt: n, index: n, patienceMs: n, listBytes: n, counters: n };
+  const numbers = { attempt: n, index: n, leaseMs: n, listBytes: n, counters: n };
   return fc.oneof(
     fc.record({ kind: fc.constant('prepare'), primary: key, id: orAbsent(mark), trace: mark, ...numbers }),
     fc.record({ kind: fc.constant('commit'), id: mark, commit, counters: fc.array(fc.maxSafeInteger()) }),

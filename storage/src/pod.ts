@@ -30,7 +30,7 @@ import { StorageNode } from './core/node.ts';
 import { Overtaking } from './core/replica/overtaking.ts';
 import { decodeRow, stateOf } from './core/store/row.ts';
 import { type Engine, type OpenEngine, StoreMissing } from './engines/engine.ts';
-import { Turns } from './engines/turns.ts';
+import { HostSlices } from './engines/host-slices.ts';
 import { readinessReport } from './health.ts';
 import { storeEventOf } from './store-events.ts';
 import { nodeMetrics } from './telemetry/metrics.ts';
@@ -93,7 +93,7 @@ export class StoragePod {
   private readonly transport: Transport;
   private readonly backups: PodBackups | undefined;
   private node: StorageNode;
-  private readonly turns = new Turns((name) => this.host.deliver({ kind: 'jobDue', name }));
+  private readonly slices = new HostSlices((name) => this.host.deliver({ kind: 'jobDue', name }));
   private commitOperations = 0;
   private isDraining = false;
   private readonly commits = { durations: new Histogram(DURATIONS), events: new Histogram(AMOUNTS) };
@@ -116,10 +116,10 @@ export class StoragePod {
     const origin = { cluster, clusterMark, node: name };
     const onListed: PodBackupsOptions['onListed'] = (to, response) =>
       this.host.deliver({ kind: 'backupsListed', to, response });
-    const nextTurn = () => this.turns.next('backup');
+    const nextSlice = () => this.slices.next('backup');
     const backups =
       options.backups &&
-      new PodBackups({ ...options.backups, store, origin, log: options.log, onListed, nextTurn });
+      new PodBackups({ ...options.backups, store, origin, log: options.log, onListed, nextSlice });
     this.backups = backups;
     const fatal = (error: unknown) => {
       engine.onFatalError(error);
@@ -153,7 +153,7 @@ export class StoragePod {
         peerWaitMs,
         version,
         volume,
-        hostJobs: this.turns,
+        hostJobs: this.slices,
         freeBytes: () => engine.availableBytes(),
         farServerZone: () => (transport.isServerFar === true ? transport.serverZone : undefined),
         events: eventLog,
@@ -204,7 +204,7 @@ export class StoragePod {
       isStoreMissing: (error) => error instanceof StoreMissing,
       fatal,
     });
-    engine.startMaintenance(this.turns, fatal);
+    engine.startMaintenance(this.slices, fatal);
   }
 
   get readiness(): StorageNode['readiness'] {
@@ -274,7 +274,7 @@ export class StoragePod {
   stopServing(): void {
     this.backups?.stop();
     // A waiting backup must wake up to see that it was aborted, and remove its files.
-    this.turns.grant('backup', { rows: 0, bytes: 0 });
+    this.slices.grant('backup', { rows: 0, bytes: 0 });
     this.host.stop();
     this.traces?.stop();
   }

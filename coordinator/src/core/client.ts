@@ -17,8 +17,8 @@ export interface Quorum {
   /** Whether a fallback counts in place of an unreachable owner. */
   readonly sloppy: boolean;
   readonly timeoutMs: number;
-  /** Set if `timeoutMs` is only a part of the request's timeout. See `patienceOf`. */
-  readonly patienceMs?: number | undefined;
+  /** Set if `timeoutMs` is only a part of the request's timeout. See `downAfterOf`. */
+  readonly downAfterMs?: number | undefined;
   /** The counts that were given as `quorum` or `all`. They follow N if it changes during the request (rule 38). */
   readonly levels?: QuorumLevels | undefined;
 }
@@ -77,7 +77,7 @@ export interface GetRequest extends RequestBase {
 }
 
 /** The kinds of put and delete. Each has one function in `kinds/`, and so has a touch. */
-export type Intent =
+export type WriteKind =
   /** Replaces what the client's context covers. This is Dynamo's put, and the only kind that does not read first. */
   | { readonly kind: 'plain' }
   /** A plain put whose value takes over the key's expiry. */
@@ -92,7 +92,7 @@ export type Intent =
   /** An `lww` put without a context, which also removes the values that it beats (rule 42). */
   | { readonly kind: 'lwwOverwrite'; readonly isRequested: boolean };
 
-export type IntentOf<Kind extends Intent['kind']> = Extract<Intent, { readonly kind: Kind }>;
+export type WriteOfKind<Kind extends WriteKind['kind']> = Extract<WriteKind, { readonly kind: Kind }>;
 
 export interface Replace {
   /** What all attempts share. Undefined without an Idempotency-Key. */
@@ -113,7 +113,7 @@ export interface KeptTtl {
 
 export interface WriteRequest extends RequestBase {
   readonly kind: 'write';
-  readonly intent: Intent;
+  readonly writeKind: WriteKind;
   readonly write: NewWrite;
   readonly context: Context | undefined;
   /** Readers of the bucket see only the last of a key's siblings. */

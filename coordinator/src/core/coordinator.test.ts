@@ -32,7 +32,7 @@ import {
   stateWith,
   TOPOLOGY,
 } from '../../testing/scripted-env.ts';
-import type { CoordinatorEffect, CoordinatorTimer } from './step.ts';
+import type { CoordinatorEffect, CoordinatorTimer } from './cycle.ts';
 
 type Of<K extends MessageKind> = Extract<Message, { kind: K }>;
 type Sent = Extract<CoordinatorEffect, { kind: 'send' }>;
@@ -193,15 +193,15 @@ const put: Omit<WriteRequest, 'id'> = {
     body: new Uint8Array(300),
   },
   context: undefined,
-  intent: { kind: 'plain' },
+  writeKind: { kind: 'plain' },
   isLww: false,
   keepsTtl: undefined,
   returnValue: false,
 };
-const conditional = (condition: Condition) => ({ intent: { kind: 'conditional' as const, condition } });
+const conditional = (condition: Condition) => ({ writeKind: { kind: 'conditional' as const, condition } });
 const remove = {
   ...put,
-  intent: { kind: 'blindDelete' as const, condition: undefined },
+  writeKind: { kind: 'blindDelete' as const, condition: undefined },
   write: { ...put.write, deleted: true, body: new Uint8Array(0) },
 };
 
@@ -677,7 +677,7 @@ describe('writes that read first', () => {
       [put, 0],
       [{ ...put, ...conditional({ kind: 'absent' }) }, 1],
       [remove, 1],
-      [{ ...remove, intent: put.intent, context: { history: historyOf([dotOf('a')]), writes: [] } }, 0],
+      [{ ...remove, writeKind: put.writeKind, context: { history: historyOf([dotOf('a')]), writes: [] } }, 0],
     ] as const) {
       const rig = Rig.up();
       rig.request(request);

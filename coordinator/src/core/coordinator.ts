@@ -29,7 +29,7 @@ import { HEARTBEAT_RETRY_MS } from './cluster/node-view.ts';
 import { Operations } from './rpc/operations.ts';
 import { ActiveRequests, type RequestLimits } from './request/active-requests.ts';
 import { RequestExecutor } from './request/request-executor.ts';
-import { type CoordinatorEffect, type CoordinatorTimer, Step } from './step.ts';
+import { type CoordinatorEffect, type CoordinatorTimer, Cycle } from './cycle.ts';
 import type { SnapshotRequest, TransactionRequest } from './transactions/contract.ts';
 import { Transactions } from './transactions/transactions.ts';
 import type { WatchPull, WatchRequest } from './watch/contract.ts';
@@ -153,8 +153,8 @@ export interface CoordinatorOptions extends RequestLimits {
 export class Coordinator implements Machine<CoordinatorEvent, CoordinatorEffect> {
   mutations = 0;
   readonly clusterState: ClusterState;
-  private readonly step = new Step();
-  private readonly scheduler = new Scheduler(this.step);
+  private readonly cycle = new Cycle();
+  private readonly scheduler = new Scheduler(this.cycle);
   private readonly operations: Operations;
   private readonly requests: ActiveRequests;
   private readonly executor: RequestExecutor;
@@ -171,18 +171,18 @@ export class Coordinator implements Machine<CoordinatorEvent, CoordinatorEffect>
 
   constructor(options: CoordinatorOptions) {
     const { cluster, clusterKey, siblingsMax, zone } = options;
-    this.clusterState = new ClusterState(this.step, cluster, clusterKey, options.smallBytesMax, zone);
-    this.operations = new Operations(this.step, this.clusterState, clusterKey, siblingsMax);
-    this.requests = new ActiveRequests(this.step, this.clusterState, this.operations, options);
-    const { step, scheduler, clusterState, operations, requests } = this;
-    const atomicKeys = new AtomicKeys(step, scheduler, operations, requests);
-    this.executor = new RequestExecutor(step, scheduler, clusterState, operations, requests);
-    this.atomicExecutor = new AtomicExecutor(step, scheduler, requests, atomicKeys);
+    this.clusterState = new ClusterState(this.cycle, cluster, clusterKey, options.smallBytesMax, zone);
+    this.operations = new Operations(this.cycle, this.clusterState, clusterKey, siblingsMax);
+    this.requests = new ActiveRequests(this.cycle, this.clusterState, this.operations, options);
+    const { cycle, scheduler, clusterState, operations, requests } = this;
+    const atomicKeys = new AtomicKeys(cycle, scheduler, operations, requests);
+    this.executor = new RequestExecutor(cycle, scheduler, clusterState, operations, requests);
+    this.atomicExecutor = new AtomicExecutor(cycle, scheduler, requests, atomicKeys);
     this.intentSweep = new IntentSweep(scheduler, atomicKeys.settler);
-    this.changes = new TopologyChanges(this.step, this.clusterState);
-    this.forwarder = new NodeForwarder(this.step, this.clusterState);
-    this.usageForwarder = new NodeForwarder(this.step, this.clusterState, USAGE_LIMITS);
-    this.listings = new Listings(this.step, this.clusterState, this.operations);
+    this.changes = new TopologyChanges(this.cycle, this.clusterState);
+    this.forwarder = new NodeForwarder(this.cycle, this.clusterState);
+    this.usageForwarder = new NodeForwarder(this.cycle, this.clusterState, USAGE_LIMITS);
+    this.listings = new Listings(this.cycle, this.clusterState, this.operations);
     // A node that is not ready has the most to tell.
     const reachable = {
       get ring() {
@@ -190,19 +190,19 @@ export class Coordinator implements Machine<CoordinatorEvent, CoordinatorEffect>
       },
       isUsable: (name: string) => clusterState.isConnected && clusterState.statusOf(name).reachable,
     };
-    this.inquiries = new NodeForwarder(step, reachable, INQUIRY_LIMITS);
-    const reads = new QuorumReads(step, scheduler, clusterState, operations, requests, atomicKeys);
-    this.watches = new Watches(step, scheduler, clusterState, reads, clusterKey);
-    this.locks = new Locks(step, scheduler, requests, atomicKeys, this.watches, clusterKey);
-    this.transactions = new Transactions(step, scheduler, clusterState, requests, atomicKeys);
+    this.inquiries = new NodeForwarder(cycle, reachable, INQUIRY_LIMITS);
+    const reads = new QuorumReads(cycle, scheduler, clusterState, operations, requests, atomicKeys);
+    this.watches = new Watches(cycle, scheduler, clusterState, reads, clusterKey);
+    this.locks = new Locks(cycle, scheduler, requests, atomicKeys, this.watches, clusterKey);
+    this.transactions = new Transactions(cycle, scheduler, clusterState, requests, atomicKeys);
   }
 
   handle(event: CoordinatorEvent, now: Now): readonly CoordinatorEffect[] {
-    this.step.begin(now);
+    this.cycle.begin(now);
     this.mutations++;
     switch (event.kind) {
       case 'start':
-        this.step.effects.push({ kind: 'epoch', epoch: 0, topology: NO_TOPOLOGY });
+        this.cycle.effects.push({ kind: 'epoch', epoch: 0, topology: NO_TOPOLOGY });
         this.tick();
         break;
       case 'request':
@@ -271,7 +271,7 @@ export class Coordinator implements Machine<CoordinatorEvent, CoordinatorEffect>
         break;
       }
       case 'backup':
-        this.step.send(this.clusterState.node(event.node).address, { kind: 'backupRequest' });
+        this.cycle.send(this.clusterState.node(event.node).address, { kind: 'backupRequest' });
         break;
       case 'nodeStopped':
         this.operations.onUndelivered(event.node, []);
@@ -300,7 +300,7 @@ export class Coordinator implements Machine<CoordinatorEvent, CoordinatorEffect>
     }
     this.listings.advance();
     this.scheduler.run();
-    return this.step.effects;
+    return this.cycle.effects;
   }
 
   private receive(from: FrameHeader, message: Message): void {
@@ -334,7 +334,10 @@ export class Coordinator implements Machine<CoordinatorEvent, CoordinatorEffect>
           break;
         case 'changeResponse':
           if (!this.changes.onResponse(from.name, from.epoch, message))
-            this.step.log('warn', 'unexpected_answer', { kind: publicNameOf(message.kind), from: from.name });
+            this.cycle.log('warn', 'unexpected_answer', {
+              kind: publicNameOf(message.kind),
+              from: from.name,
+            });
           break;
         case 'discardResponse': {
           const { id, ...fields } = message;
@@ -397,11 +400,11 @@ export class Coordinator implements Machine<CoordinatorEvent, CoordinatorEffect>
           clusterState.sendTopology(from);
           break;
         default:
-          this.step.log('warn', 'unexpected_message', { kind: publicNameOf(message.kind), from: from.name });
+          this.cycle.log('warn', 'unexpected_message', { kind: publicNameOf(message.kind), from: from.name });
       }
     } catch (error) {
       if (!(error instanceof DecodeError)) throw error;
-      this.step.log('warn', 'bad_state', { from: from.name, reason: error.message });
+      this.cycle.log('warn', 'bad_state', { from: from.name, reason: error.message });
     }
   }
 
@@ -437,7 +440,7 @@ export class Coordinator implements Machine<CoordinatorEvent, CoordinatorEffect>
   }
 
   private tick(): void {
-    this.step.wake(HEARTBEAT_RETRY_MS, { kind: 'heartbeat' });
+    this.cycle.wake(HEARTBEAT_RETRY_MS, { kind: 'heartbeat' });
     this.operations.dropExpiredRequests();
     if (this.clusterState.isConnected) this.clusterState.sendHeartbeats();
     this.operations.checkPendingWrites();

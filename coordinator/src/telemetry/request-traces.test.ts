@@ -68,7 +68,7 @@ type TraceEvent = OperationEvent extends infer S
     ? Omit<S, 'kind' | 'operation'>
     : never
   : never;
-const emit = (event: TraceEvent) => traces.onEvent(1, { kind: 'step', operation: 9, ...event });
+const emit = (event: TraceEvent) => traces.onEvent(1, { kind: 'operationEvent', operation: 9, ...event });
 
 const spans = () =>
   exporter.getFinishedSpans().map(({ name, attributes, parentSpanContext, links, status }) => ({
@@ -189,7 +189,7 @@ describe('request traces', () => {
   it('discarding the machine ends all spans, and events of untraced requests are ignored', () => {
     emit({ type: 'begun', report });
     emit({ type: 'sent', sent: sentRequest(5, 'a', read) });
-    traces.onEvent(2, { kind: 'step', type: 'begun', operation: 1, report });
+    traces.onEvent(2, { kind: 'operationEvent', type: 'begun', operation: 1, report });
     traces.discarded();
     expect(spans().map(({ name }) => name)).toEqual(['read a', 'read']);
     emit({ type: 'over' });

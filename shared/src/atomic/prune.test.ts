@@ -51,7 +51,7 @@ describe('pruning an atomic key (rule 30)', () => {
   it('a round keeps an absent or expired key that has an intent', () => {
     const mark = 'm'.repeat(8);
     const names = { mark, id: mark, attempt: mark, primary: Uint8Array.of(1), trace: '' };
-    const intent = { ...names, clockMs: 0, patienceMs: 0, write: undefined, commit: undefined };
+    const intent = { ...names, clockMs: 0, leaseMs: 0, write: undefined, commit: undefined };
     for (const value of [EMPTY_VALUE, liveValue('x', 1)]) {
       const state = { ...stateOfOnly([atomicSibling({ ...value, intent })]), pruned: { at: 3, agedIds: [] } };
       expect(pruned(state, 5)).toBe(state);

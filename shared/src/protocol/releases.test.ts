@@ -24,6 +24,9 @@ const FIELDS = [
   ['removalSupport', 'before', 'releaseResponse'],
 ] as const;
 
+/** Names are not on the wire, so a field can get a better one. */
+const withNewNames = (recorded: string) => recorded.replaceAll('patienceMs', 'leaseMs');
+
 const decode = (hex: string) => decodeFrame(new Uint8Array(Buffer.from(hex, 'hex')));
 
 function encode({ header, messages }: Frame): string {
@@ -36,7 +39,7 @@ function encode({ header, messages }: Frame): string {
 it.each(RELEASES)('every message and field of release $commit keeps its tag and layout', (previous) => {
   const layouts = FIELDS.reduce((all, [name, , kind]) => all.replace(`${kind}.${name}`, name), wireLayout());
   expect([...layouts.split('\n'), ...wireLayout().split('\n')]).toEqual(
-    expect.arrayContaining([...previous.layouts]),
+    expect.arrayContaining(previous.layouts.map(withNewNames)),
   );
 });
 
@@ -51,7 +54,7 @@ it.each(RELEASES)(
       const decoded = JSON.stringify(frame, (_, value: unknown) =>
         value instanceof Uint8Array ? toHex(value) : value,
       );
-      expect(JSON.parse(decoded), kind).toEqual(JSON.parse(says));
+      expect(JSON.parse(decoded), kind).toEqual(JSON.parse(withNewNames(says)));
       expect(encode(frame), kind).toBe(hex);
     }
   },

@@ -168,7 +168,7 @@ describe('the wire protocol', () => {
       topologyLayout,
     ];
     expect(sha256(...layouts), WHAT_TO_DO).toBe(
-      'fc8b70cdcda4d1e4f09cdb476306f281fd4b73dcb648a5f8463f914796f81760',
+      'd6dbc18541ec3b282d04e1d622eb2064a4247ab6b8e5fb4f6ac40c2db47d7174',
     );
   });
 

@@ -48,7 +48,7 @@ export const intentSchema = struct({
   /** When it was prepared or committed, by the value's own clock. */
   clockMs: varint,
   /** For how long after that others leave it to its coordinator. */
-  patienceMs: varint,
+  leaseMs: varint,
   trace: traceSchema,
   /** Undefined for a check. */
   write: optional(

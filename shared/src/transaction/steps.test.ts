@@ -27,7 +27,7 @@ const PREPARE: StepOf<'prepare'> = {
   id: undefined,
   attempt: 1,
   index: 0,
-  patienceMs: 500,
+  leaseMs: 500,
   trace: '',
   listBytes: 0,
   counters: 0,

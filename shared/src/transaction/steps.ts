@@ -78,7 +78,7 @@ function prepare(
     primary: step.primary,
     attempt: occasion.attempt,
     clockMs: value.clockMs,
-    patienceMs: step.patienceMs,
+    leaseMs: step.leaseMs,
     trace: step.trace,
     write: change && { ...change, revision: nextRevision(value.revision, occasion.leastRevision) },
     commit: undefined,

@@ -126,7 +126,7 @@ export const BACKUP_MUTANTS: readonly Mutant[] = [
     name: 'no-degraded-backups',
     breaks: 'rule 40: there is no cluster backup while a node is down',
     file: 'storage/src/core/backup/backup-barrier.ts',
-    from: 'if (isEnough(attempt))',
+    from: 'if (isEnough(gathering))',
     to: 'if (Boolean(0))',
     killedBy: MODEL,
   },
@@ -202,7 +202,7 @@ export const BACKUP_MUTANTS: readonly Mutant[] = [
     name: 'holds-are-not-passed-on',
     breaks: 'rule 32: two members that cannot reach each other split a cluster backup',
     file: 'storage/src/core/backup/backup-barrier.ts',
-    from: 'for (const hold of holds) attempt.holds.set(hold.name, hold);',
+    from: 'for (const hold of holds) gathering.holds.set(hold.name, hold);',
     to: '',
     killedBy: {
       file: 'simulator/src/scenarios/recovery/cluster-backups.integration.test.ts',
@@ -213,7 +213,7 @@ export const BACKUP_MUTANTS: readonly Mutant[] = [
     name: 'holds-after-giving-up',
     breaks: 'rule 32: a node that backs up alone tells a peer that it holds',
     file: 'storage/src/core/backup/backup-barrier.ts',
-    from: 'if (group === undefined) attempt.holds.clear();',
+    from: 'if (group === undefined) gathering.holds.clear();',
     to: '',
     killedBy: {
       file: 'simulator/src/scenarios/recovery/cluster-backups.integration.test.ts',

@@ -102,7 +102,7 @@ export const CUT_MUTANTS: readonly Mutant[] = [
     name: 'cut-of-a-minority',
     breaks: 'rule 56: a backup counts as a cut although a majority could vote without its nodes',
     file: 'storage/src/core/backup/backup-barrier.ts',
-    from: ' || !this.seesEveryVote(attempt, cut)',
+    from: ' || !this.seesEveryVote(gathering, cut)',
     to: '',
     killedBy: { file: SCENARIOS, title: 'a backup without most owners of a key is no cut' },
   },
@@ -110,7 +110,7 @@ export const CUT_MUTANTS: readonly Mutant[] = [
     name: 'cut-waits-for-ticks',
     breaks: 'rule 56: transactions wait until each node has given up on a dead member by itself',
     file: 'storage/src/core/backup/backup-barrier.ts',
-    from: 'this.groupOf(attempt).id === message.group',
+    from: 'this.groupOf(gathering).id === message.group',
     to: 'Boolean(0)',
     killedBy: {
       file: SCENARIOS,

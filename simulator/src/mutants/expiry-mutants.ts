@@ -43,7 +43,7 @@ export const EXPIRY_MUTANTS: readonly Mutant[] = [
     breaks: 'rule 41: a sweep goes by its own clock',
     file: SWEEPER,
     from: '({ wallMs }) => wallMs',
-    to: '() => step.now.wallMs',
+    to: '() => cycle.now.wallMs',
     killedBy: { file: SWEEPS, title: 'a node whose clock is a day ahead sweeps no live value' },
   },
   {

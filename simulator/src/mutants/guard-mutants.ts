@@ -1,17 +1,17 @@
 import type { Mutant } from './mutant.ts';
 
 const API = 'storage/src/kubernetes/api.ts';
-const TURN = 'storage/src/kubernetes/turn.ts';
+const STOP_ORDER = 'storage/src/kubernetes/stop-order.ts';
 const MAJORITY = {
-  file: 'storage/src/kubernetes/turn.test.ts',
+  file: 'storage/src/kubernetes/stop-order.test.ts',
   title: 'no stop takes the majority away from reads or writes',
 };
 const ONE = {
-  file: 'storage/src/kubernetes/turn.test.ts',
+  file: 'storage/src/kubernetes/stop-order.test.ts',
   title: 'exactly one pod stops if all serve and none has to wait for a full disk, and otherwise none',
 };
 const SLOTS = {
-  file: 'storage/src/kubernetes/turn.test.ts',
+  file: 'storage/src/kubernetes/stop-order.test.ts',
   title: 'pods without the API stop after a calm minute, and never close together',
 };
 const TOKEN = {
@@ -23,15 +23,15 @@ const ORPHAN = {
   title: 'a StatefulSet counts as deleted only if its pods go with it',
 };
 const REPLACED = {
-  file: 'storage/src/kubernetes/turn.test.ts',
+  file: 'storage/src/kubernetes/stop-order.test.ts',
   title: 'a deleted StatefulSet ends a wait only if no other replaces it soon',
 };
 const DRAIN = {
-  file: 'storage/src/kubernetes/turn.test.ts',
+  file: 'storage/src/kubernetes/stop-order.test.ts',
   title: 'a drain goes on without the API, even before the node can leave',
 };
 const END = {
-  file: 'storage/src/kubernetes/turn.test.ts',
+  file: 'storage/src/kubernetes/stop-order.test.ts',
   title: 'a pod without the API stops soon after NATS or all other members have gone',
 };
 
@@ -56,7 +56,7 @@ export const GUARD_MUTANTS: readonly Mutant[] = [
   {
     name: 'guard-awaits-no-replacement',
     breaks: 'stop guard: pods stop together while their StatefulSet is replaced',
-    file: TURN,
+    file: STOP_ORDER,
     from: 'deletedMs >= GONE_MS',
     to: 'deletedMs >= 0 && set?.isDeleted === true',
     killedBy: REPLACED,
@@ -64,7 +64,7 @@ export const GUARD_MUTANTS: readonly Mutant[] = [
   {
     name: 'guard-stops-before-full-pod',
     breaks: 'stop guard: a healthy pod stops while a terminating one is full',
-    file: TURN,
+    file: STOP_ORDER,
     from: 'if (pod.isReady !== own.isReady) return own.isReady;',
     to: '',
     killedBy: MAJORITY,
@@ -72,7 +72,7 @@ export const GUARD_MUTANTS: readonly Mutant[] = [
   {
     name: 'guard-takes-full-for-unused',
     breaks: 'stop guard: a full pod stops although reads need it',
-    file: TURN,
+    file: STOP_ORDER,
     from: "check === 'writable'",
     to: "check === ''",
     killedBy: MAJORITY,
@@ -80,7 +80,7 @@ export const GUARD_MUTANTS: readonly Mutant[] = [
   {
     name: 'guard-forgets-full-pod',
     breaks: 'stop guard: without the API, a pod stops while another is full',
-    file: TURN,
+    file: STOP_ORDER,
     from: 'this.unready.includes(member)',
     to: "this.unready.includes('')",
     killedBy: MAJORITY,
@@ -88,7 +88,7 @@ export const GUARD_MUTANTS: readonly Mutant[] = [
   {
     name: 'guard-ignores-refill',
     breaks: 'stop guard: a pod stops while another refills',
-    file: TURN,
+    file: STOP_ORDER,
     from: "state === 'refilling'",
     to: "state === ''",
     killedBy: MAJORITY,
@@ -96,7 +96,7 @@ export const GUARD_MUTANTS: readonly Mutant[] = [
   {
     name: 'guard-deadlocks-full-pods',
     breaks: 'stop guard: two full pods wait for each other',
-    file: TURN,
+    file: STOP_ORDER,
     from: 'pod.isReady || isFull',
     to: 'pod.isReady',
     killedBy: ONE,
@@ -104,7 +104,7 @@ export const GUARD_MUTANTS: readonly Mutant[] = [
   {
     name: 'guard-shares-slots',
     breaks: 'stop guard: pods without the API stop together',
-    file: TURN,
+    file: STOP_ORDER,
     from: '=== rank &&',
     to: '>= rank &&',
     killedBy: SLOTS,
@@ -112,7 +112,7 @@ export const GUARD_MUTANTS: readonly Mutant[] = [
   {
     name: 'guard-forgets-drain',
     breaks: 'stop guard: a 401 ends a drain',
-    file: TURN,
+    file: STOP_ORDER,
     from: 'isLeaving || this.wasScaledAway',
     to: 'isLeaving || (set !== undefined && this.wasScaledAway)',
     killedBy: DRAIN,
@@ -120,7 +120,7 @@ export const GUARD_MUTANTS: readonly Mutant[] = [
   {
     name: 'guard-outlives-cluster',
     breaks: 'stop guard: a drain holds up the deletion of the cluster',
-    file: TURN,
+    file: STOP_ORDER,
     from: 'drains ? UNUSED_MS',
     to: 'drains ? Infinity',
     killedBy: END,

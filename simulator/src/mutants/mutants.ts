@@ -502,8 +502,8 @@ export const MUTANTS: readonly Mutant[] = [
     name: 'merged-but-not-stored',
     breaks: 'design principle 1: a merge is acknowledged but not stored',
     file: REPLICAS,
-    from: 'if (result.row !== undefined) this.write(step, table, at, before, result.row);\n    alarmOnDoubleDots',
-    to: 'if (result.row !== undefined && before === undefined) this.write(step, table, at, before, result.row);\n    alarmOnDoubleDots',
+    from: 'if (result.row !== undefined) this.write(cycle, table, at, before, result.row);\n    alarmOnDoubleDots',
+    to: 'if (result.row !== undefined && before === undefined) this.write(cycle, table, at, before, result.row);\n    alarmOnDoubleDots',
   },
   // ---- hints ----
   {
@@ -517,14 +517,14 @@ export const MUTANTS: readonly Mutant[] = [
     name: 'hint-gone-when-sent',
     breaks: 'rule 6: a hint is deleted before its owner has acknowledged it',
     file: HINT_EXCHANGE,
-    from: "step.effects.push(toPeer(target, { kind: 'hintPage', id, ...page }));",
-    to: "step.effects.push(toPeer(target, { kind: 'hintPage', id, ...page }));\n      for (const { key, digest } of pages.flatMap(({ entries }) => entries)) this.hints.markDelivered(target, key, digest);",
+    from: "cycle.effects.push(toPeer(target, { kind: 'hintPage', id, ...page }));",
+    to: "cycle.effects.push(toPeer(target, { kind: 'hintPage', id, ...page }));\n      for (const { key, digest } of pages.flatMap(({ entries }) => entries)) this.hints.markDelivered(target, key, digest);",
   },
   {
     name: 'hint-acked-unmerged',
     breaks: 'rule 6: a page of hints is acknowledged without being merged',
     file: HINT_EXCHANGE,
-    from: 'const merged = this.replicas.mergeFromPeer(step, from, page.entries);',
+    from: 'const merged = this.replicas.mergeFromPeer(cycle, from, page.entries);',
     to: 'const merged = page.entries.map((entry) => ({ entry }));',
   },
   {
@@ -538,7 +538,7 @@ export const MUTANTS: readonly Mutant[] = [
     name: 'hints-never-offered',
     breaks: 'rule 6: an owner never learns that a hint is held for it',
     file: HINT_EXCHANGE,
-    from: "step.effects.push(toPeer(target, { kind: 'hintOffer', keys }));",
+    from: "cycle.effects.push(toPeer(target, { kind: 'hintOffer', keys }));",
     to: '',
   },
   {
@@ -552,8 +552,8 @@ export const MUTANTS: readonly Mutant[] = [
     name: 'full-fallback-acks',
     breaks: 'rule 6: a full fallback acknowledges a write that it does not store',
     file: REPLICA_SERVER,
-    from: "before, result.row)) {\n      refuse(step, from, message, 'busy');\n      return;\n    }\n    this.replicas.mutations++;\n    this.replicas.storeMerged",
-    to: "before, result.row)) {\n      step.effects.push(send(addressOf(from), { kind: 'mergeReply', id: message.id }));\n      return;\n    }\n    this.replicas.mutations++;\n    this.replicas.storeMerged",
+    from: "before, result.row)) {\n      refuse(cycle, from, message, 'busy');\n      return;\n    }\n    this.replicas.mutations++;\n    this.replicas.storeMerged",
+    to: "before, result.row)) {\n      cycle.effects.push(send(addressOf(from), { kind: 'mergeReply', id: message.id }));\n      return;\n    }\n    this.replicas.mutations++;\n    this.replicas.storeMerged",
   },
   // ---- quorums ----
   {
@@ -895,7 +895,7 @@ export const MUTANTS: readonly Mutant[] = [
     name: 'epoch-ignored',
     breaks: 'rule 11: a request sent under another topology is served',
     file: REPLICA_SERVER,
-    from: "if (!this.topologies.isShared(step, from)) return 'wrong_epoch';\n    if (!this.readiness",
+    from: "if (!this.topologies.isShared(cycle, from)) return 'wrong_epoch';\n    if (!this.readiness",
     to: 'if (!this.readiness',
   },
   // ---- moves ----
@@ -1021,7 +1021,7 @@ export const MUTANTS: readonly Mutant[] = [
     name: 'own-hints-taken-for-delivered',
     breaks: 'rule 6: a node drops its hints for a slot that it now owns without merging them',
     file: OWN_HINTS,
-    from: 'const merged = this.replicas.mergeFromPeer(step, this.name, parts);',
+    from: 'const merged = this.replicas.mergeFromPeer(cycle, this.name, parts);',
     to: 'const merged = parts;',
     killedBy: {
       file: 'simulator/src/scenarios/quorums/holders-that-become-owners.test.ts',
@@ -1267,8 +1267,8 @@ export const MUTANTS: readonly Mutant[] = [
     name: 'backups-without-barrier',
     breaks: 'rule 32: a node copies its part before all members are holding',
     file: 'storage/src/core/backup/backup-barrier.ts',
-    from: 'absentOf(attempt).length === 0',
-    to: 'absentOf(attempt).length <= 2',
+    from: 'absentOf(gathering).length === 0',
+    to: 'absentOf(gathering).length <= 2',
     killedBy: {
       file: CLUSTER_BACKUPS,
       title: 'no node copies its part of a cluster backup until every node keeps its hints',
@@ -1524,8 +1524,8 @@ export const MUTANTS: readonly Mutant[] = [
     name: 'any-epoch',
     breaks: 'rule 27: a vote is given under another topology than it was requested under',
     file: REPLICA_SERVER,
-    from: "if (!this.topologies.isShared(step, from)) return 'wrong_epoch';\n    if (!this.readiness",
-    to: "if (message.kind !== 'vote' && !this.topologies.isShared(step, from)) return 'wrong_epoch';\n    if (!this.readiness",
+    from: "if (!this.topologies.isShared(cycle, from)) return 'wrong_epoch';\n    if (!this.readiness",
+    to: "if (message.kind !== 'vote' && !this.topologies.isShared(cycle, from)) return 'wrong_epoch';\n    if (!this.readiness",
   },
   {
     name: 'half-pair',
@@ -1654,10 +1654,10 @@ export const MUTANTS: readonly Mutant[] = [
     name: 'watch-unstamped-repair',
     breaks: 'rule 34: a row that a peer repairs keeps its stamp',
     file: 'storage/src/core/replica/replicas.ts',
-    from: "      this.storeMerged(step, 'rows', at, before, result);\n      const isNew",
+    from: "      this.storeMerged(cycle, 'rows', at, before, result);\n      const isNew",
     to: `      const stamp = this.changes.recordWrite.bind(this.changes);
       this.changes.recordWrite = () => (isRow(before) ? stampOf(before) : 0);
-      this.storeMerged(step, 'rows', at, before, result);
+      this.storeMerged(cycle, 'rows', at, before, result);
       this.changes.recordWrite = stamp;
       const isNew`,
   },
@@ -1707,15 +1707,15 @@ export const MUTANTS: readonly Mutant[] = [
     name: 'watch-position-after-scan',
     breaks: 'rule 35: the position after a scan covers the writes during it',
     file: CHANGE_SERVER,
-    from: 'this.reply(step, poll, keys, began);',
-    to: 'this.reply(step, poll, keys, stamps.present);',
+    from: 'this.reply(cycle, poll, keys, began);',
+    to: 'this.reply(cycle, poll, keys, stamps.present);',
   },
   {
     name: 'watch-no-floor',
     breaks: 'rule 36: a position stays valid although a row that was written after it has been reaped',
     file: CHANGE_SERVER,
-    from: 'this.isOutdated(step, poll, stamps.floor)',
-    to: 'this.isOutdated(step, poll, 0)',
+    from: 'this.isOutdated(cycle, poll, stamps.floor)',
+    to: 'this.isOutdated(cycle, poll, 0)',
   },
   {
     name: 'watch-no-reset-for-disk',
@@ -1725,9 +1725,9 @@ export const MUTANTS: readonly Mutant[] = [
     to: 'undefined',
     and: {
       file: CHANGE_SERVER,
-      from: 'this.serve(step, { ...request, since, scan, mayHold });',
+      from: 'this.serve(cycle, { ...request, since, scan, mayHold });',
       to: `const known = this.stamps.isKnown(since) ? since : { life: 0, stamp: 0 };
-    this.serve(step, { ...request, since: known, scan, mayHold });`,
+    this.serve(cycle, { ...request, since: known, scan, mayHold });`,
     },
   },
   {

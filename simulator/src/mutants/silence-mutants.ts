@@ -9,7 +9,7 @@ export const SILENCE_MUTANTS: readonly Mutant[] = [
     name: 'reads-go-on-without-silent-owners',
     breaks: 'I18: a read does without owners that are only restarting',
     file: READ,
-    from: 'patienceOf(options.quorum)',
+    from: 'downAfterOf(options.quorum)',
     to: '0',
   },
   {

@@ -58,7 +58,7 @@ export const SWEEP_MUTANTS: readonly Mutant[] = [
     name: 'losing-intents-stay',
     breaks: 'rule 55: a sibling that has lost keeps its key from a rollback',
     file: 'storage/src/core/transactions/intents.ts',
-    from: 'if (row !== undefined && !this.store.readOnly) dropLosers(step, replicas, at, row);',
+    from: 'if (row !== undefined && !this.store.readOnly) dropLosers(cycle, replicas, at, row);',
     to: '',
     killedBy: { file: SWEEP, title: 'an intent that has lost goes, although the new lead has never seen it' },
   },

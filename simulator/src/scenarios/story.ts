@@ -303,7 +303,7 @@ export class Story {
     };
     const quorum = this.quorum(via, options);
     const { keepsTtl = false, isLww = false } = options;
-    const intent = classify({
+    const writeKind = classify({
       isDelete: deleted,
       context,
       condition,
@@ -315,7 +315,7 @@ export class Story {
     const kept = keepsTtl ? { endlessTtl: write.packedTtl, endlessId: undefined } : undefined;
     return this.world.submit(
       via,
-      { kind: 'write', key, quorum, intent, write, context, isLww, keepsTtl: kept, returnValue },
+      { kind: 'write', key, quorum, writeKind, write, context, isLww, keepsTtl: kept, returnValue },
       (call) => {
         ticket?.complete(call.response as ClientResponse);
         options.onResponse?.(call);

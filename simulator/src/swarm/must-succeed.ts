@@ -61,7 +61,7 @@ function suffices(
   if (request.isLww && 2 * owners <= replicas) return false;
   if (request.keepsTtl !== undefined && request.context !== undefined && !(owners === replicas && isQuiet))
     return false;
-  const readsFirst = request.intent.kind !== 'plain';
+  const readsFirst = request.writeKind.kind !== 'plain';
   // The writes to be superseded may be on an owner that is down, or lost with a disk.
   const mayNeedRead = readsFirst || (request.context !== undefined && isTruncated(request.context));
   if (mayNeedRead && call.response?.kind === 'failed' && call.response.failure.code === 'stale_replicas')

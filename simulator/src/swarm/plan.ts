@@ -29,7 +29,7 @@ export interface LockWorkload {
   readonly clients: number;
   readonly holdMsMax: number;
   /** The share of acquisitions that give up within two seconds. */
-  readonly impatience: number;
+  readonly giveUpChance: number;
 }
 
 export interface VariableWorkload {
@@ -122,7 +122,7 @@ export interface Network {
   readonly delayMs: number;
 }
 
-export type Step = ClientStep | AtomicStep | TransactionStep | WatchStep | FaultStep;
+export type Step = ClientStep | AtomicStep | PlannedTransaction | WatchStep | FaultStep;
 
 // ---- client operations ----
 
@@ -265,7 +265,7 @@ export type TransactionVerb =
   | 'fenced'
   | LockVerb;
 
-export interface TransactionStep
+export interface PlannedTransaction
   extends Pick<
     AtomicStep,
     'atMs' | 'id' | 'writer' | 'via' | 'timeoutMs' | 'retries' | 'repeatMs' | 'ttlSeconds'

@@ -80,7 +80,7 @@ function backups({
   ...options
 }: Partial<PodBackupsOptions> & { directory?: string } = {}): PodBackups {
   const pod = new PodBackups({
-    nextTurn: () => setImmediate({ rows: 256, bytes: 256 * 1024 }),
+    nextSlice: () => setImmediate({ rows: 256, bytes: 256 * 1024 }),
     repository: new Directory(directory),
     onListed: () => undefined,
     keep: 2,

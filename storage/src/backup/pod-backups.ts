@@ -25,7 +25,7 @@ export interface PodBackupsOptions {
   /** The maximum age of the last backup. With 0, backups are only made on request. */
   readonly everyMs: number;
   readonly store: Store;
-  readonly nextTurn: BackupOptions['nextTurn'];
+  readonly nextSlice: BackupOptions['nextSlice'];
   readonly origin: Pick<Manifest, 'cluster' | 'clusterMark' | 'node'>;
   readonly log: (entry: LogEvent) => void;
   readonly onListed: (to: Address, response: ClusterBackups) => void;
@@ -257,7 +257,7 @@ export class PodBackups implements Backups {
         const { stampMs, ...rest } = group;
         return { name: timestampOf(stampMs), ...rest, cut };
       },
-      nextTurn: this.options.nextTurn,
+      nextSlice: this.options.nextSlice,
       signal: this.closing.signal,
     });
   }

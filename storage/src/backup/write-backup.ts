@@ -31,7 +31,7 @@ export interface BackupOptions {
   /** Called right after the last piece has been read. Returns the cluster backup that this one is a part of. */
   readonly onAllRead: () => Manifest['partOf'];
   /** Resolves when the next piece may be read, or when `signal` aborts. */
-  readonly nextTurn: () => Promise<SliceSize>;
+  readonly nextSlice: () => Promise<SliceSize>;
   readonly signal: AbortSignal;
 }
 
@@ -43,14 +43,14 @@ export async function writeBackup(options: BackupOptions): Promise<Manifest> {
 
   async function* rows(): AsyncGenerator<Uint8Array> {
     let size: SliceSize;
-    let needsTurn = true;
+    let needsSlice = true;
     for (const pieces = piecesOf(store, () => size, options.snapshot); ; ) {
       signal.throwIfAborted();
-      if (needsTurn) size = await options.nextTurn();
+      if (needsSlice) size = await options.nextSlice();
       signal.throwIfAborted();
       const { value: piece } = pieces.next();
       if (piece === undefined) break;
-      needsTurn = piece.isLastOfTurn;
+      needsSlice = piece.isLastOfSlice;
       found.intent ||= piece.hasIntent;
       found.transactions ||= piece.intendsWrite;
       copied[piece.table] += piece.entries;

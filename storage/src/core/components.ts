@@ -25,7 +25,7 @@ import { MarkWait } from './cluster/mark-wait.ts';
 import { Readiness } from './cluster/readiness.ts';
 import { SplitBrainGuard } from './cluster/split-brain-guard.ts';
 import { TopologyExchange } from './cluster/topology-exchange.ts';
-import { log, type Step } from './effects.ts';
+import { log, type Cycle } from './effects.ts';
 import { Sweeper } from './expiry/sweeper.ts';
 import { HintDiscard } from './hints/hint-discard.ts';
 import { HintExchange } from './hints/hint-exchange.ts';
@@ -116,28 +116,28 @@ export class Components {
   usage: Usage | undefined;
   /** Defined exactly while the topology names this node with this disk. */
   reconfiguration: Reconfiguration | undefined;
-  private readonly step: Step;
+  private readonly cycle: Cycle;
 
-  /** `step` is always the step that the node is handling. */
-  constructor(options: NodeOptions, step: Step, jobs: JobTable) {
+  /** `cycle` is always the cycle that the node is handling. */
+  constructor(options: NodeOptions, cycle: Cycle, jobs: JobTable) {
     const { name, store, seed, repair } = options;
     this.options = options;
     this.name = name;
     this.store = store;
-    this.step = step;
+    this.cycle = cycle;
     // Separate random streams keep the draws of one feature from changing those of another in the simulator.
     const random = new Prng(seed).next;
     const discardRandom = new Prng(seed ^ 0x1055).next;
     const changeRandom = new Prng(seed ^ 0x5ccede).next;
 
     this.gossip = new Gossip(name, random, (peer) => {
-      this.diskMarks.onPeerAlive(step, peer);
-      this.handoff.offer(step, peer);
+      this.diskMarks.onPeerAlive(cycle, peer);
+      this.handoff.offer(cycle, peer);
     });
     this.bootstrap = new Bootstrap(options);
     this.splitBrain = new SplitBrainGuard(name);
     this.markWait = new MarkWait(options.peerWaitMs);
-    this.readiness = new Readiness(step, name, this.splitBrain, this.markWait, options.peerWaitMs);
+    this.readiness = new Readiness(cycle, name, this.splitBrain, this.markWait, options.peerWaitMs);
     const isBlank = () => !this.isMember && (isEmpty(store) || RestoredRows.areUntouchedIn(store));
     this.topologies = new TopologyExchange(options, this.splitBrain, isBlank, this.readiness, (topology) => {
       // A read-only store cannot take the topology. Peers send it again later.
@@ -148,7 +148,7 @@ export class Components {
     this.changes = new ChangeServer(options, runner);
     const pruner = (this.pruner = new Pruner(store, options.receiptMs));
     const replicas = (this.replicas = new Replicas(options, pruner, this.changes));
-    this.intents = new Intents(step, store, replicas, this.coordinators);
+    this.intents = new Intents(cycle, store, replicas, this.coordinators);
     this.majorityLoss = new MajorityLossAlarm(name, store, replicas);
     this.diskMarks = new DiskMarks(options, replicas, this.gossip, this.markWait);
     this.handoff = new HintExchange(store, replicas, runner, Math.floor(random() * 2 ** 40));
@@ -193,7 +193,7 @@ export class Components {
     if (chosen !== undefined && chosen.epoch > (this.ring?.topology.epoch ?? 0)) this.adopt(chosen);
   }
 
-  /** Stores a topology with this step's commit, and uses it in all frames from then on. */
+  /** Stores a topology with this cycle's commit, and uses it in all frames from then on. */
   private adopt(topology: Topology): void {
     // A fenced disk has handed nothing over when another disk of its name leaves, so it must not drain.
     const before = this.isMember ? this.ring?.topology : undefined;
@@ -210,7 +210,7 @@ export class Components {
    * and still serve reads (rule 20). The order matters where the comments say so.
    */
   activate(ring: Ring, origin: 'new' | 'stored'): void {
-    const { name, store, step } = this;
+    const { name, store, cycle } = this;
     const { epoch, members, lost } = ring.topology;
     const entry = ring.member(name);
     const self = entry?.disk === store.disk ? entry : undefined;
@@ -220,20 +220,20 @@ export class Components {
     if (this.hints === undefined) this.hints = new HintLedger(name, store, ring);
     else this.hints.adopt(ring);
     const trees = this.antiEntropy.adopt(ring);
-    const usage = (this.usage = Usage.adopt(this.usage, store, trees, ring, step.now.wallMs));
+    const usage = (this.usage = Usage.adopt(this.usage, store, trees, ring, cycle.now.wallMs));
     this.repairer.adopt(ring);
     this.scrubber.adopt(ring, trees, usage, (at, row) => {
       this.sweeper?.onRow(at, row);
       this.intents.onRow(at, row);
     });
     // The reaper snapshots the trees as they are when a round's epoch begins, before any row can change.
-    this.reaper.adopt(ring, origin === 'new' ? trees : undefined, step.now.monoMs);
+    this.reaper.adopt(ring, origin === 'new' ? trees : undefined, cycle.now.monoMs);
     this.pruner.adopt(ring, isMember);
     const sweeper = (this.sweeper = new Sweeper(this, ring, this.sweeper));
     this.replicas.adopt(ring, this.hints, this.rowObserver(trees, usage, sweeper));
     this.handoff.adopt(this.hints);
     this.hintDiscard.adopt(this.hints);
-    this.proposer.adopt(step, ring);
+    this.proposer.adopt(cycle, ring);
     this.planner.adopt(ring);
     this.runner.clear();
     // A refill starts here, if the topology marks this node as refilling or has a move.
@@ -242,22 +242,22 @@ export class Components {
     // A non-member has no reconfiguration and so keeps its rows: nothing proves that they exist elsewhere.
     this.reconfiguration = self && new Reconfiguration(this, ring, self, trees, this.hints);
     this.readiness.setOpen(!this.hasOutdatedRows);
-    this.splitBrain.adopt(ring, isMember, step);
+    this.splitBrain.adopt(ring, isMember, cycle);
     this.topologies.adopt(ring, isMember);
     this.diskMarks.adopt(ring, isMember);
 
     // The host stamps all later frames with this epoch, so it precedes everything that gossip and readiness send.
-    step.effects.push({ kind: 'epoch', epoch, topology: ring.digest });
-    step.effects.push(log('info', 'topology_adopted', { epoch, members: members.length }));
-    this.changes.adopt(step, ring);
+    cycle.effects.push({ kind: 'epoch', epoch, topology: ring.digest });
+    cycle.effects.push(log('info', 'topology_adopted', { epoch, members: members.length }));
+    this.changes.adopt(cycle, ring);
     const vnodes = lost.filter((lostIn) => lostIn === epoch).length;
-    if (vnodes > 0) step.effects.push(log('alarm', 'all_copies_lost', { vnodes, restore: 'backups' }));
-    this.majorityLoss.adopt(step, ring, isMember);
-    if (entry === undefined || ring.isRemoved(name)) this.announcer.onNotAMember(step, ring);
-    else if (!isMember) step.effects.push(log('warn', 'disk_not_in_topology', { epoch }));
+    if (vnodes > 0) cycle.effects.push(log('alarm', 'all_copies_lost', { vnodes, restore: 'backups' }));
+    this.majorityLoss.adopt(cycle, ring, isMember);
+    if (entry === undefined || ring.isRemoved(name)) this.announcer.onNotAMember(cycle, ring);
+    else if (!isMember) cycle.effects.push(log('warn', 'disk_not_in_topology', { epoch }));
     // If our name belongs to another disk, do not gossip as that member: peers must see it go down.
     this.gossip.adopt(
-      step,
+      cycle,
       members.map((member) => member.name).filter((each) => each !== name || isMember),
     );
     this.readiness.adopt(ring, isMember);
@@ -266,7 +266,7 @@ export class Components {
 
   /** Keeps all that is derived from the rows in step with every row write. */
   private rowObserver(trees: Trees, usage: Usage, sweeper: Sweeper): RowObserver {
-    const { step, repairer, intents } = this;
+    const { cycle, repairer, intents } = this;
     return {
       changed: (at, before, after) => {
         this.backupBarrier.onRowChanged(at, before);
@@ -275,12 +275,12 @@ export class Components {
         intents.onRow(at, after);
         if (after === undefined) return;
         sweeper.onRow(at, after);
-        if (isInternal(at.key)) this.coordinators.announce(step, 'bucketsChanged');
+        if (isInternal(at.key)) this.coordinators.announce(cycle, 'bucketsChanged');
       },
       replaced: (at) => {
         this.backupBarrier.onRowChanged(at, 'corrupt');
         trees.replaced(at);
-        usage.replaced(at, step);
+        usage.replaced(at, cycle);
         repairer.onReplaced(at.prefix);
         intents.check(at);
       },
@@ -289,17 +289,17 @@ export class Components {
   }
 
   /** Reads the next rows into the trees. The same pass counts them, and finds the corrupt ones. */
-  buildTrees(step: Step, size: SliceSize): Work | undefined {
-    const rows = this.antiEntropy.buildTrees(step, size);
+  buildTrees(cycle: Cycle, size: SliceSize): Work | undefined {
+    const rows = this.antiEntropy.buildTrees(cycle, size);
     if (rows === undefined) return undefined;
     this.usage?.onTreeRows(rows);
     for (const entry of rows.entries)
-      if (isSuspect(entry)) this.repairer.onCorruptRow(entry.at.prefix, step.now.monoMs);
+      if (isSuspect(entry)) this.repairer.onCorruptRow(entry.at.prefix, cycle.now.monoMs);
     return { rows: rows.entries.length, bytes: valueBytes(rows.entries) };
   }
 
   pollMarks(): void {
-    if (this.readiness.isConnected) this.diskMarks.poll(this.step);
+    if (this.readiness.isConnected) this.diskMarks.poll(this.cycle);
   }
 
   startDrain(): void {
@@ -336,16 +336,16 @@ export class Components {
   }
 
   get report(): NodeReport {
-    const { store, step, options } = this;
+    const { store, cycle, options } = this;
     return {
-      monoMs: Math.floor(step.now.monoMs),
-      wallMs: Math.max(0, Math.floor(step.now.wallMs)),
+      monoMs: Math.floor(cycle.now.monoMs),
+      wallMs: Math.max(0, Math.floor(cycle.now.wallMs)),
       ready: this.readiness.ready,
       writable: store.hasRoomFor('values'),
       version: options.version,
       keys: store.count('rows'),
       bytes: store.bytes(),
-      hintsHeld: this.handoff.held(step),
+      hintsHeld: this.handoff.held(cycle),
       members: this.gossip.members,
       filling: this.filling,
       backup: options.backups?.state ?? NO_BACKUPS,

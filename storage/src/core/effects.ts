@@ -10,7 +10,7 @@ export type StorageTimer =
   | { readonly kind: 'founding' }
   | { readonly kind: 'tick' }
   | { readonly kind: 'cut' }
-  /** The next step of background work; see `background/runner.ts`. */
+  /** The next slice of background work; see `background/runner.ts`. */
   | { readonly kind: 'job'; readonly id: number }
   | { readonly kind: 'readiness' };
 
@@ -27,7 +27,7 @@ export type StorageEvent =
 export type StorageEffect = HostEffect<StorageTimer, never>;
 
 /** The handling of one event: the time at which it arrived, and the effects produced so far. */
-export interface Step {
+export interface Cycle {
   readonly now: Now;
   readonly effects: StorageEffect[];
 }

@@ -1,13 +1,13 @@
 import type { HostJobName, JobCosts, JobName, SliceSize, Work } from './background/job.ts';
 import type { Components } from './components.ts';
-import type { Step } from './effects.ts';
+import type { Cycle } from './effects.ts';
 
 /** One kind of background work. A job without `isDue` and `run` follows messages, and its part submits the slices. */
 export interface Job extends JobCosts {
   /** Checked once a second, and before each slice. */
   readonly isDue?: (node: Components) => boolean;
   /** Runs one slice. If it returns undefined, the job rests until the next second. */
-  readonly run?: (node: Components, step: Step, size: SliceSize) => Work | undefined;
+  readonly run?: (node: Components, cycle: Cycle, size: SliceSize) => Work | undefined;
   /** The share that is done, from 0 to 1, or undefined while there is nothing to report. */
   readonly progress?: (node: Components) => number | undefined;
 }
@@ -19,7 +19,7 @@ const cleanup = (kind: 'drop' | 'hint'): Job => ({
   rows: 'in order',
   isWriting: true,
   isDue: (node) => trusted(node)?.cleanup.pending === kind,
-  run: (node, step, size) => trusted(node)?.cleanup.runSlice(step, size, node.gossip.isConfirmedAlive),
+  run: (node, cycle, size) => trusted(node)?.cleanup.runSlice(cycle, size, node.gossip.isConfirmedAlive),
   progress: (node) => (trusted(node)?.cleanup.pending === kind ? trusted(node)?.cleanup.progress : undefined),
 });
 
@@ -66,12 +66,12 @@ export const JOBS: Readonly<Record<JobName, Job>> = {
       trusted(node)?.ownHints.isScanned === false &&
       !node.hasOutdatedRows &&
       !node.backupBarrier.isHoldingHints,
-    run: (node, step, size) => trusted(node)?.ownHints.runSlice(step, size),
+    run: (node, cycle, size) => trusted(node)?.ownHints.runSlice(cycle, size),
   },
   verify: {
     rows: 'scattered',
     isDue: (node) => node.scrubber.unverifiedVnodes > 0 && trusted(node)?.hasOutdatedRows === false,
-    run: (node, step, size) => node.scrubber.verify(step, size),
+    run: (node, cycle, size) => node.scrubber.verify(cycle, size),
     progress: ({ scrubber }) => shareDone(scrubber.unverifiedVnodes, scrubber.vnodesToVerify),
   },
 
@@ -84,7 +84,7 @@ export const JOBS: Readonly<Record<JobName, Job>> = {
     rows: 'in order',
     restoresCopies: true,
     isDue: (node) => node.readiness.ready && !node.antiEntropy.areTreesBuilt,
-    run: (node, step, size) => node.buildTrees(step, size),
+    run: (node, cycle, size) => node.buildTrees(cycle, size),
     progress: (node) => node.antiEntropy.buildProgress,
   },
   anti_entropy: { rows: 'scattered', restoresCopies: true, mustKeepUp: true, limit: 'repair' },
@@ -92,7 +92,7 @@ export const JOBS: Readonly<Record<JobName, Job>> = {
   scrub: {
     rows: 'scattered',
     isDue: (node) => node.scrubber.isDue,
-    run: (node, step, size) => node.scrubber.scrubNext(step, size),
+    run: (node, cycle, size) => node.scrubber.scrubNext(cycle, size),
     progress: (node) => node.scrubber.progress,
   },
 
@@ -128,17 +128,17 @@ export const JOBS: Readonly<Record<JobName, Job>> = {
 };
 
 /** Starts the jobs that are due, and records the progress of all. Runs once a second. */
-export function tickJobs(node: Components, step: Step): void {
+export function tickJobs(node: Components, cycle: Cycle): void {
   for (const name of Object.keys(JOBS) as JobName[]) {
-    startIfDue(node, step, name);
-    node.progress.record(name, JOBS[name].progress?.(node), step.now.monoMs);
+    startIfDue(node, cycle, name);
+    node.progress.record(name, JOBS[name].progress?.(node), cycle.now.monoMs);
   }
 }
 
-export function startIfDue(node: Components, step: Step, name: JobName): void {
+export function startIfDue(node: Components, cycle: Cycle, name: JobName): void {
   const { isDue, run } = JOBS[name];
   if (isDue?.(node) !== true) return;
-  node.runner.repeat(step, name, (later, size) => (isDue(node) ? run?.(node, later, size) : undefined));
+  node.runner.repeat(cycle, name, (later, size) => (isDue(node) ? run?.(node, later, size) : undefined));
 }
 
 function shareDone(left: number, total: number): number | undefined {

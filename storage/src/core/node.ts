@@ -13,7 +13,7 @@ import {
   after,
   log,
   send,
-  type Step,
+  type Cycle,
   type StorageEffect,
   type StorageEvent,
   type StorageTimer,
@@ -45,9 +45,9 @@ export interface NodeStats {
  *     empty store --founds a cluster, or joins one--> member --own heartbeat returns over the bus--> ready
  *
  * Only a ready node serves reads and writes. Everything that must survive a crash is committed before the effects
- * of a step are performed; all other state is rebuilt after a restart (rule 20).
+ * of a cycle are performed; all other state is rebuilt after a restart (rule 20).
  */
-export class StorageNode implements Machine<StorageEvent, StorageEffect>, Step {
+export class StorageNode implements Machine<StorageEvent, StorageEffect>, Cycle {
   now: Now = { monoMs: 0, wallMs: 0 };
   effects: StorageEffect[] = [];
   private readonly components: Components;

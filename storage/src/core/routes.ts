@@ -6,7 +6,7 @@ import type { Topology } from '@circlet/shared/ring/topology.ts';
 import { MARK_HEARTBEAT_ID, OWN_CAPABILITIES } from '@circlet/shared/protocol/peer.ts';
 import type { AntiEntropyMessage } from './anti-entropy/anti-entropy.ts';
 import type { Components } from './components.ts';
-import { log, send, type Step } from './effects.ts';
+import { log, send, type Cycle } from './effects.ts';
 import { differingRows, freeRows, possiblyLiveRows } from './expiry/expired-rows.ts';
 import type { HintMessage } from './hints/hint-exchange.ts';
 import type { ReapMessage } from './reaping/reaper.ts';
@@ -25,15 +25,15 @@ export interface Route<M extends Message> {
    */
   readonly isUncounted?: true;
   /** Must decode the message before changing anything. May return a chosen topology, which the node adopts. */
-  readonly handle: (node: Components, step: Step, from: FrameHeader, message: M) => Topology | void;
+  readonly handle: (node: Components, cycle: Cycle, from: FrameHeader, message: M) => Topology | void;
 }
 
-type Precondition = (node: Components, step: Step, from: FrameHeader) => boolean;
+type Precondition = (node: Components, cycle: Cycle, from: FrameHeader) => boolean;
 
-const otherNode: Precondition = (node, step, from) => !checkOwnName(node, step, from);
-const sameGeneration: Precondition = (node, step, from) => !node.splitBrain.isOfOtherGeneration(from, step);
+const otherNode: Precondition = (node, cycle, from) => !checkOwnName(node, cycle, from);
+const sameGeneration: Precondition = (node, cycle, from) => !node.splitBrain.isOfOtherGeneration(from, cycle);
 /** If the topologies differ, this also starts the exchange that makes them equal. */
-const sameTopology: Precondition = (node, step, from) => node.topologies.isShared(step, from);
+const sameTopology: Precondition = (node, cycle, from) => node.topologies.isShared(cycle, from);
 const noSplitBrain: Precondition = (node) => !node.splitBrain.isConflicted;
 const ready: Precondition = (node) => node.readiness.ready;
 /** A disk outside the topology must not stand in for its name's replica, or acknowledge for it (rules 6 and 11). */
@@ -47,10 +47,10 @@ const mayDeleteHints: Precondition = (node) => !node.backupBarrier.isHoldingHint
 const maySweep: Precondition = (node) => node.maySweep;
 
 /** Another storage node with the same topology. Such a message also shows that the peer is alive and agrees. */
-const peer: Precondition = (node, step, from) => {
-  if (!otherNode(node, step, from) || !sameGeneration(node, step, from) || !sameTopology(node, step, from))
+const peer: Precondition = (node, cycle, from) => {
+  if (!otherNode(node, cycle, from) || !sameGeneration(node, cycle, from) || !sameTopology(node, cycle, from))
     return false;
-  node.splitBrain.onSameTopology(from.name, step);
+  node.splitBrain.onSameTopology(from.name, cycle);
   node.readiness.onPeerMessage();
   node.gossip.markSeen(from.name);
   return true;
@@ -61,58 +61,59 @@ const replicaRequest: Route<ReplicaRequest> = {
   from: 'any',
   requires: [],
   isUncounted: true,
-  handle: (node, step, from, message) => node.replicaServer.handle(step, from, message),
+  handle: (node, cycle, from, message) => node.replicaServer.handle(cycle, from, message),
 };
 
 /** The beginning of a cluster backup delays the replies to the steps of transactions (rule 56). */
 const mayBeStep: Route<MessageOf<'proposeStep'> | MessageOf<'vote'>> = {
   ...replicaRequest,
-  handle: (node, step, from, message) => {
-    const first = step.effects.length;
-    node.replicaServer.handle(step, from, message);
+  handle: (node, cycle, from, message) => {
+    const first = cycle.effects.length;
+    node.replicaServer.handle(cycle, from, message);
     if (message.kind === 'proposeStep' || message.isStep === true)
-      node.backupBarrier.onTransactionStep(step, message, first);
+      node.backupBarrier.onTransactionStep(cycle, message, first);
   },
 };
 
 const hintedHandoff: Route<HintMessage> = {
   from: 'storage',
   requires: [peer, member, rowsAreCurrent],
-  handle: (node, step, from, message) => node.handoff.receive(step, from.name, from.boot, message),
+  handle: (node, cycle, from, message) => node.handoff.receive(cycle, from.name, from.boot, message),
 };
 
 const antiEntropy: Route<AntiEntropyMessage> = {
   from: 'storage',
   requires: [peer, member, senderIsMember, rowsAreCurrent],
-  handle: (node, step, from, message) => node.antiEntropy.receive(step, from, message),
+  handle: (node, cycle, from, message) => node.antiEntropy.receive(cycle, from, message),
 };
 
 const reaping: Route<ReapMessage> = {
   from: 'storage',
   requires: [peer, ready],
-  handle: (node, step, from, message) => node.reaper.receive(step, from, message, node.reapCondition),
+  handle: (node, cycle, from, message) => node.reaper.receive(cycle, from, message, node.reapCondition),
 };
 
 const announcement: Route<Announcement> = {
   from: 'storage',
   requires: [peer, member, noSplitBrain],
-  handle: (node, step, from, message) => node.planner.onAnnouncement(from.name, message, step.now.monoMs),
+  handle: (node, cycle, from, message) => node.planner.onAnnouncement(from.name, message, cycle.now.monoMs),
 };
 
 const change: Route<PlanRequest> = {
   from: 'coordinator',
   requires: [sameTopology, noSplitBrain],
-  handle: (node, step, from, message) => node.reconfiguration?.onChangeRequest(step, from, message),
+  handle: (node, cycle, from, message) => node.reconfiguration?.onChangeRequest(cycle, from, message),
 };
 
 /** A Paxos message names the topology that it is about, because its sender may have moved on since. */
 const paxos: Route<PaxosMessage> = {
   from: 'storage',
   requires: [otherNode, sameGeneration, noSplitBrain],
-  handle: (node, step, from, message) => {
-    const { verdict, chosen } = node.proposer.receive(step, from.name, message);
-    if (verdict === 'behind') node.topologies.sendTopology(step, from);
-    else if (verdict === 'ahead' || verdict === 'other_topology') node.topologies.requestTopology(step, from);
+  handle: (node, cycle, from, message) => {
+    const { verdict, chosen } = node.proposer.receive(cycle, from.name, message);
+    if (verdict === 'behind') node.topologies.sendTopology(cycle, from);
+    else if (verdict === 'ahead' || verdict === 'other_topology')
+      node.topologies.requestTopology(cycle, from);
     return chosen;
   },
 };
@@ -120,9 +121,9 @@ const paxos: Route<PaxosMessage> = {
 const founding: Route<MessageOf<'foundingRequest' | 'foundingResponse'> & Message> = {
   from: 'storage',
   requires: [otherNode],
-  handle: (node, step, from, message) => {
-    if (node.ring === undefined) return node.bootstrap.onFoundingMessage(step, from, message);
-    if (message.kind === 'foundingRequest') node.topologies.sendTopology(step, from);
+  handle: (node, cycle, from, message) => {
+    if (node.ring === undefined) return node.bootstrap.onFoundingMessage(cycle, from, message);
+    if (message.kind === 'foundingRequest') node.topologies.sendTopology(cycle, from);
     return undefined;
   },
 };
@@ -145,10 +146,10 @@ export const ROUTES: { readonly [K in MessageKind]: Route<Extract<Message, { kin
   changes: {
     from: 'coordinator',
     requires: [],
-    handle: (node, step, from, message) => {
+    handle: (node, cycle, from, message) => {
       const unready = node.readiness.ready && node.isMember ? undefined : 'not_ready';
-      const reason = node.topologies.isShared(step, from) ? unready : 'wrong_epoch';
-      node.changes.onRequest(step, addressOf(from), message, reason);
+      const reason = node.topologies.isShared(cycle, from) ? unready : 'wrong_epoch';
+      node.changes.onRequest(cycle, addressOf(from), message, reason);
     },
   },
   allowance: {
@@ -163,48 +164,50 @@ export const ROUTES: { readonly [K in MessageKind]: Route<Extract<Message, { kin
     from: 'any',
     requires: [],
     isUncounted: true,
-    handle: (node, step, from, message) => {
+    handle: (node, cycle, from, message) => {
       const { id, sentMs } = message;
       const isCoordinator = from.role === 'coordinator';
       const tail = isCoordinator ? ackTail(node) : undefined;
-      step.effects.push(send(addressOf(from), { kind: 'heartbeatAck', id, sentMs, ...node.report, ...tail }));
+      cycle.effects.push(
+        send(addressOf(from), { kind: 'heartbeatAck', id, sentMs, ...node.report, ...tail }),
+      );
       // This comes last, because reading the store can throw, and the route counts no mutation.
-      if (isCoordinator) node.coordinators.onHeartbeat(from.name, message, step.now.monoMs);
+      if (isCoordinator) node.coordinators.onHeartbeat(from.name, message, cycle.now.monoMs);
     },
   },
   heartbeatAck: {
     from: 'storage',
     requires: [],
-    handle: (node, step, from, { id, members }) => {
-      if (id === MARK_HEARTBEAT_ID && forThisBoot(node, step, from)) {
+    handle: (node, cycle, from, { id, members }) => {
+      if (id === MARK_HEARTBEAT_ID && forThisBoot(node, cycle, from)) {
         node.markWait.settle(from.name);
         node.readiness.logIfChanged();
         return;
       }
-      node.announcer.onHeartbeatAck(step, from.name, members, node.ring);
+      node.announcer.onHeartbeatAck(cycle, from.name, members, node.ring);
       node.drain.onHeartbeatAck(from.name, from.topology, node.ring);
-      if (checkOwnName(node, step, from) && from.boot === node.options.boot)
+      if (checkOwnName(node, cycle, from) && from.boot === node.options.boot)
         node.readiness.onSelfHeartbeatAck();
     },
   },
   swim: {
     from: 'storage',
     requires: [peer, member],
-    handle: (node, step, from, message) => node.gossip.receive(step, from.name, message),
+    handle: (node, cycle, from, message) => node.gossip.receive(cycle, from.name, message),
   },
   topologyRequest: {
     from: 'any',
     requires: [],
     isUncounted: true,
-    handle: (node, step, from) => {
-      node.bootstrap.absentFounders.onTopologyRequest(step, from.name);
-      node.topologies.sendTopology(step, from);
+    handle: (node, cycle, from) => {
+      node.bootstrap.absentFounders.onTopologyRequest(cycle, from.name);
+      node.topologies.sendTopology(cycle, from);
     },
   },
   topologyResponse: {
     from: 'any',
     requires: [otherNode],
-    handle: (node, step, from, { document }) => node.topologies.onTopologyResponse(step, from, document),
+    handle: (node, cycle, from, { document }) => node.topologies.onTopologyResponse(cycle, from, document),
   },
   foundingRequest: founding,
   foundingResponse: founding,
@@ -225,30 +228,30 @@ export const ROUTES: { readonly [K in MessageKind]: Route<Extract<Message, { kin
   refillRequest: {
     from: 'storage',
     requires: [peer, member, noSplitBrain, rowsAreCurrent],
-    handle: (node, step, from, message) => node.refillServer.onRequest(step, from.name, message),
+    handle: (node, cycle, from, message) => node.refillServer.onRequest(cycle, from.name, message),
   },
   refillResponse: {
     from: 'storage',
     requires: [peer, member, noSplitBrain, rowsAreCurrent],
-    handle: (node, step, from, message) => node.refillClient.onResponse(step, from, message),
+    handle: (node, cycle, from, message) => node.refillClient.onResponse(cycle, from, message),
   },
   diskMark: {
     from: 'storage',
     requires: [otherNode],
-    handle: (node, step, from, message) => node.diskMarks.onMark(step, from, message),
+    handle: (node, cycle, from, message) => node.diskMarks.onMark(cycle, from, message),
   },
   diskMarkAck: {
     from: 'storage',
     requires: [otherNode, forThisBoot, member, senderIsMember],
-    handle: (node, step, from, message) => {
-      node.diskMarks.onAck(step, from, message);
+    handle: (node, cycle, from, message) => {
+      node.diskMarks.onAck(cycle, from, message);
       node.readiness.logIfChanged();
     },
   },
   walTruncated: {
     from: 'storage',
     requires: [peer, member, senderIsMember],
-    handle: (node, step, from) => node.majorityLoss.onWalTruncated(step, from.name),
+    handle: (node, cycle, from) => node.majorityLoss.onWalTruncated(cycle, from.name),
   },
 
   // Topology changes and reap rounds. Only a member has a `reconfiguration`.
@@ -263,17 +266,17 @@ export const ROUTES: { readonly [K in MessageKind]: Route<Extract<Message, { kin
   replace: {
     from: 'storage',
     requires: [peer, noSplitBrain],
-    handle: (node, step, from, { disk }) => node.reconfiguration?.onReplaceRequest(step, from.name, disk),
+    handle: (node, cycle, from, { disk }) => node.reconfiguration?.onReplaceRequest(cycle, from.name, disk),
   },
   moved: {
     from: 'storage',
     requires: [peer, noSplitBrain],
-    handle: (node, step, from, { isDone }) => node.reconfiguration?.onMoveReport(step, from.name, isDone),
+    handle: (node, cycle, from, { isDone }) => node.reconfiguration?.onMoveReport(cycle, from.name, isDone),
   },
   draining: {
     from: 'storage',
     requires: [peer, senderIsMember],
-    handle: (node, step, from) => node.drain.onPeerDraining(from.name, step.now.monoMs),
+    handle: (node, cycle, from) => node.drain.onPeerDraining(from.name, cycle.now.monoMs),
   },
   reapRequest: reaping,
   reapReady: reaping,
@@ -284,38 +287,38 @@ export const ROUTES: { readonly [K in MessageKind]: Route<Extract<Message, { kin
   sweepPoll: {
     from: 'storage',
     requires: [peer, maySweep],
-    handle: (node, step, from, message) => node.sweeper?.onPoll(step, from, message),
+    handle: (node, cycle, from, message) => node.sweeper?.onPoll(cycle, from, message),
   },
   sweepPollAck: {
     from: 'storage',
     requires: [peer, senderIsMember, forThisBoot],
-    handle: (node, step, from, message) => node.sweeper?.onPollAck(step, from.name, message),
+    handle: (node, cycle, from, message) => node.sweeper?.onPollAck(cycle, from.name, message),
   },
   sweepCheck: {
     from: 'storage',
     requires: [peer, maySweep],
-    handle: (node, step, from, { id, rows }) => {
+    handle: (node, cycle, from, { id, rows }) => {
       const differing = differingRows(node.replicas, rows);
-      step.effects.push(send(addressOf(from), { kind: 'sweepAck', id, differing }));
+      cycle.effects.push(send(addressOf(from), { kind: 'sweepAck', id, differing }));
     },
   },
   sweepQuery: {
     from: 'storage',
     requires: [peer, maySweep],
-    handle: (node, step, from, { id, rows, expiredMs }) => {
+    handle: (node, cycle, from, { id, rows, expiredMs }) => {
       const differing = possiblyLiveRows(node.replicas, rows, expiredMs);
-      step.effects.push(send(addressOf(from), { kind: 'sweepAck', id, differing }));
+      cycle.effects.push(send(addressOf(from), { kind: 'sweepAck', id, differing }));
     },
   },
   sweepAck: {
     from: 'any',
     requires: [sameTopology, forThisBoot, maySweep],
-    handle: (node, step, from, message) => node.sweeper?.onAck(step, from.name, message),
+    handle: (node, cycle, from, message) => node.sweeper?.onAck(cycle, from.name, message),
   },
   sweepFree: {
     from: 'storage',
     requires: [peer, senderIsMember, maySweep],
-    handle: (node, step, _from, { rows, expiredMs }) => freeRows(step, node, rows, expiredMs),
+    handle: (node, cycle, _from, { rows, expiredMs }) => freeRows(cycle, node, rows, expiredMs),
   },
 
   // Operators' commands, which coordinators forward.
@@ -326,8 +329,8 @@ export const ROUTES: { readonly [K in MessageKind]: Route<Extract<Message, { kin
     from: 'coordinator',
     requires: [],
     isUncounted: true,
-    handle: (node, step, from, { id }) => {
-      step.effects.push(
+    handle: (node, cycle, from, { id }) => {
+      cycle.effects.push(
         send(addressOf(from), {
           kind: 'releaseResponse',
           id,
@@ -341,31 +344,31 @@ export const ROUTES: { readonly [K in MessageKind]: Route<Extract<Message, { kin
   discardRequest: {
     from: 'coordinator',
     requires: [sameTopology, member, noSplitBrain, mayDeleteHints],
-    handle: (node, step, from, message) => {
-      const response = node.hintDiscard.onRequest(step, message);
-      step.effects.push(send(addressOf(from), { kind: 'discardResponse', ...response }));
+    handle: (node, cycle, from, message) => {
+      const response = node.hintDiscard.onRequest(cycle, message);
+      cycle.effects.push(send(addressOf(from), { kind: 'discardResponse', ...response }));
     },
   },
   backupRequest: {
     from: 'coordinator',
     requires: [],
     isUncounted: true,
-    handle: (node, step) => node.backupBarrier.begin(step, false),
+    handle: (node, cycle) => node.backupBarrier.begin(cycle, false),
   },
   backupHold: {
     from: 'storage',
     requires: [peer, member, senderIsMember],
-    handle: (node, step, from, message) => node.backupBarrier.onHold(step, from, message),
+    handle: (node, cycle, from, message) => node.backupBarrier.onHold(cycle, from, message),
   },
   allHolds: {
     from: 'storage',
     requires: [peer, member, senderIsMember],
-    handle: (node, step, _from, message) => node.backupBarrier.onAllHolds(step, message),
+    handle: (node, cycle, _from, message) => node.backupBarrier.onAllHolds(cycle, message),
   },
   backupCut: {
     from: 'storage',
     requires: [peer, member, senderIsMember],
-    handle: (node, step, from, message) => node.backupBarrier.onCut(step, from.name, message),
+    handle: (node, cycle, from, message) => node.backupBarrier.onCut(cycle, from.name, message),
   },
   backupListRequest: {
     from: 'coordinator',
@@ -377,11 +380,11 @@ export const ROUTES: { readonly [K in MessageKind]: Route<Extract<Message, { kin
     from: 'coordinator',
     requires: [],
     isUncounted: true,
-    handle: ({ options: { events: own, freeBytes } }, step, from, { id, digest, events }) => {
+    handle: ({ options: { events: own, freeBytes } }, cycle, from, { id, digest, events }) => {
       if (own === undefined) return;
-      own.merge(events, step.now.wallMs);
+      own.merge(events, cycle.now.wallMs);
       const exchange = { digest: own.digest, events: own.digest === digest ? [] : own.events };
-      step.effects.push(
+      cycle.effects.push(
         send(addressOf(from), { kind: 'eventsResponse', id, ...exchange, freeBytes: freeBytes?.() }),
       );
     },
@@ -396,9 +399,9 @@ export const ROUTES: { readonly [K in MessageKind]: Route<Extract<Message, { kin
     from: 'coordinator',
     requires: [],
     isUncounted: true,
-    handle: (node, step, from, { id, after }) => {
-      const page = node.topologies.isShared(step, from) ? node.usagePage(after) : UNKNOWN_USAGE;
-      step.effects.push(send(addressOf(from), { kind: 'usageResponse', id, ...page }));
+    handle: (node, cycle, from, { id, after }) => {
+      const page = node.topologies.isShared(cycle, from) ? node.usagePage(after) : UNKNOWN_USAGE;
+      cycle.effects.push(send(addressOf(from), { kind: 'usageResponse', id, ...page }));
     },
   },
 
@@ -452,9 +455,10 @@ function ackTail(node: Components): Partial<HeartbeatAck> {
 }
 
 /** Returns whether a frame is from a storage node with our name, and raises an alarm if that is another process. */
-function checkOwnName({ name, options: { boot } }: Components, step: Step, from: FrameHeader): boolean {
+function checkOwnName({ name, options: { boot } }: Components, cycle: Cycle, from: FrameHeader): boolean {
   if (from.role !== 'storage' || from.name !== name) return false;
   // A late frame from our previous boot cannot be addressed to this boot.
-  if (from.boot !== boot && from.toBoot === boot) step.effects.push(log('alarm', 'identity_clone', { name }));
+  if (from.boot !== boot && from.toBoot === boot)
+    cycle.effects.push(log('alarm', 'identity_clone', { name }));
   return true;
 }

@@ -1,7 +1,7 @@
 import type { LogEvent } from '@circlet/shared/host/machine.ts';
 import type { Prefetch } from '@circlet/shared/host/ports.ts';
 import type { Store, UnsyncedCommit } from '../core/store/store.ts';
-import type { Turns } from './turns.ts';
+import type { HostSlices } from './host-slices.ts';
 
 /**
  * The interface between a storage node and its engine: the store that the core uses, plus the operations
@@ -37,7 +37,7 @@ export interface Engine {
    */
   onFatalError(error: unknown): void;
   /** Starts background maintenance, which runs between commit groups until `close`. */
-  startMaintenance(turns: Turns, fatal: (error: unknown) => void): void;
+  startMaintenance(slices: HostSlices, fatal: (error: unknown) => void): void;
   close(): void;
 }
 

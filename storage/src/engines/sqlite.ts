@@ -17,7 +17,7 @@ import { Reserve, type VolumeSpace } from '../sqlite/reserve.ts';
 import { PAGE_BYTES, SqliteStore } from '../sqlite/sqlite-store.ts';
 import { STORE_FILE } from '../sqlite/store-file.ts';
 import { type Engine, type OpenEngine, StoreMissing } from './engine.ts';
-import type { Turns } from './turns.ts';
+import type { HostSlices } from './host-slices.ts';
 
 export interface SqliteEngineOptions {
   readonly dataDir: string;
@@ -158,7 +158,7 @@ class SqliteEngine implements Engine {
     if (this.files.findMissing() === undefined) markIfCorrupt(this.path, error);
   }
 
-  startMaintenance(turns: Turns, fatal: (error: unknown) => void): void {
+  startMaintenance(slices: HostSlices, fatal: (error: unknown) => void): void {
     const every = (ms: number, task: () => void) =>
       setInterval(() => {
         try {
@@ -175,8 +175,8 @@ class SqliteEngine implements Engine {
       step: (rows: number) => void,
       sliceMax = quota,
     ) => {
-      for (let left = quota; left > 0 && !turns.isWaiting(name) && isDue(); ) {
-        const { rows } = await turns.next(name, name === 'row_count' ? store.countedShare : undefined);
+      for (let left = quota; left > 0 && !slices.isWaiting(name) && isDue(); ) {
+        const { rows } = await slices.next(name, name === 'row_count' ? store.countedShare : undefined);
         if (this.isStopped || !isDue()) return;
         const slice = Math.min(rows, left, sliceMax);
         step(slice);

@@ -5,11 +5,11 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import { type HealthReport, STRICT_PROBE } from '@circlet/otel/health-server.ts';
 import { createLogger } from '@circlet/otel/log.ts';
 import { KubernetesApi, type KubernetesView, type PodView } from './api.ts';
-import { Turn } from './turn.ts';
+import { StopOrder } from './stop-order.ts';
 
 /**
  * The `preStop` hook of a storage container. While it runs, the kubelet holds back SIGTERM and the node keeps
- * serving. It returns when it is the pod's {@link Turn} to stop. If the pod is being scaled away, it signals the node
+ * serving. It returns when it is the pod's {@link StopOrder} to stop. If the pod is being scaled away, it signals the node
  * to drain instead, and ends with the container when the node has left the cluster.
  */
 const { env } = process;
@@ -32,7 +32,7 @@ let hasApiResponded = false;
 let lastReason = '';
 let lastError = '';
 
-const turn = new Turn(name);
+const turn = new StopOrder(name);
 for (await sleep(STAMP_MS); ; await sleep(POLL_MS)) {
   const kubernetes = await kubernetesView();
   if (kubernetes === undefined) continue;

@@ -9,7 +9,7 @@ import { bytes, inTransaction } from '../../testing/store-conformance.ts';
 import { RING_END } from '../core/store/store.ts';
 import type { Engine } from '../engines/engine.ts';
 import { sqliteEngine } from '../engines/sqlite.ts';
-import { Turns } from '../engines/turns.ts';
+import { HostSlices } from '../engines/host-slices.ts';
 import { Reserve } from './reserve.ts';
 import { SqliteStore } from './sqlite-store.ts';
 
@@ -33,8 +33,8 @@ describe.skipIf(!canMount)('the reserve of a volume', () => {
 
   function start(): void {
     engine = sqliteEngine({ dataDir: volume, cacheKiB: 1024 })(({ event }) => events.push(event));
-    const turns = new Turns((name) => turns.grant(name, { rows: 256, bytes: 2 ** 20 }));
-    engine.startMaintenance(turns, (error) => events.push(String(error)));
+    const slices = new HostSlices((name) => slices.grant(name, { rows: 256, bytes: 2 ** 20 }));
+    engine.startMaintenance(slices, (error) => events.push(String(error)));
   }
 
   /** Writes rows in groups of 32, as long as `goesOn`. Returns the number of the next row. */

@@ -4,7 +4,7 @@ import type { FrameHeader } from '@circlet/shared/protocol/frame.ts';
 import { Ring } from '@circlet/shared/ring/topology.ts';
 import { PodBackups } from '../../src/backup/pod-backups.ts';
 import { BackupBarrier } from '../../src/core/backup/backup-barrier.ts';
-import type { Step } from '../../src/core/effects.ts';
+import type { Cycle } from '../../src/core/effects.ts';
 import { MemoryStore } from '../../src/core/store/memory-store.ts';
 import { DIGEST_KEY } from '../one-key.ts';
 import { topologyOf } from '../ring.ts';
@@ -57,7 +57,7 @@ export class ModelCluster {
     const listed: ClusterBackups[] = [];
     const store = this.stores.get(name) ?? this.newStore(name);
     const backups = new PodBackups({
-      nextTurn: () => Promise.resolve({ rows: 256, bytes: 256 * 1024 }),
+      nextSlice: () => Promise.resolve({ rows: 256, bytes: 256 * 1024 }),
       repository: location.open(user),
       keep,
       everyMs,
@@ -91,23 +91,23 @@ export class ModelCluster {
   }
 
   request(names: readonly string[] = NODES): void {
-    for (const name of names) this.handle(name, (barrier, step) => barrier.begin(step, false));
+    for (const name of names) this.handle(name, (barrier, cycle) => barrier.begin(cycle, false));
   }
 
   tick(): void {
     for (const name of NODES)
-      this.handle(name, (barrier, step) => {
-        barrier.onCutTimer(step);
-        barrier.tick(step);
+      this.handle(name, (barrier, cycle) => {
+        barrier.onCutTimer(cycle);
+        barrier.tick(cycle);
       });
   }
 
-  private handle(name: string, event: (barrier: BackupBarrier, step: Step) => void): void {
+  private handle(name: string, event: (barrier: BackupBarrier, cycle: Cycle) => void): void {
     const process = this.running.get(name);
     if (process === undefined) return;
-    const step: Step = { now: { monoMs: performance.now(), wallMs: Date.now() }, effects: [] };
-    event(process.barrier, step);
-    for (const effect of step.effects) {
+    const cycle: Cycle = { now: { monoMs: performance.now(), wallMs: Date.now() }, effects: [] };
+    event(process.barrier, cycle);
+    for (const effect of cycle.effects) {
       if (effect.kind === 'schedule') continue;
       assert(effect.kind === 'send', 'a barrier only sends');
       const { message } = effect;

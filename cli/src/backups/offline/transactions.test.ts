@@ -30,7 +30,7 @@ const pending: Intent = {
   primary: keyIn('users'),
   attempt: 'attempt!',
   clockMs: 0,
-  patienceMs: 0,
+  leaseMs: 0,
   trace: '',
   write: { revision, counter: undefined, content: contentOf('new') },
   commit: undefined,
@@ -63,7 +63,7 @@ async function backUp(
     begun: new Date(),
     progress: () => undefined,
     onAllRead: () => ({ id: '1', name: NAME, generation: '61616161', nodes: ['a'], replicas: 1, cut }),
-    nextTurn: () => Promise.resolve({ rows: 10, bytes: 1_000 }),
+    nextSlice: () => Promise.resolve({ rows: 10, bytes: 1_000 }),
     signal: new AbortController().signal,
   });
   return { format, location, path: join(location, NAME) };

@@ -11,26 +11,26 @@ import { TopologyChanges } from './changes.ts';
 import type { TopologyChange } from './operator-requests.ts';
 import type { CoordinatorResponse } from '../responses.ts';
 import { TOPOLOGY } from '../../../testing/scripted-env.ts';
-import { type CoordinatorTimer, Step } from '../step.ts';
+import { type CoordinatorTimer, Cycle } from '../cycle.ts';
 
 const JOIN: TopologyChange = { verb: 'join', names: ['f'], weight: 0 };
 const DIGEST = 'd'.repeat(16);
 
 /** A step in which the test plays the members, the clock and the operators. */
-class FakeStep extends Step {
+class FakeStep extends Cycle {
   readonly cluster = 'test';
   proposers: string[] | undefined = ['a', 'b', 'c'];
   readonly sent: { readonly to: string; readonly request: ChangeRequestMessage }[] = [];
   readonly responses = new Map<number, CoordinatorResponse>();
   readonly changes = new TopologyChanges(this, this);
-  private timers: { readonly atMs: number; readonly step: number }[] = [];
+  private timers: { readonly atMs: number; readonly cycle: number }[] = [];
 
   override send({ name: to }: Address, request: Message): void {
     if (request.kind === 'changeRequest') this.sent.push({ to, request });
   }
 
   override wake(afterMs: number, timer: CoordinatorTimer): void {
-    if (timer.kind === 'change') this.timers.push({ atMs: this.nowMs + afterMs, step: timer.number });
+    if (timer.kind === 'change') this.timers.push({ atMs: this.nowMs + afterMs, cycle: timer.number });
   }
 
   override respond(id: number, response: CoordinatorResponse): void {
@@ -48,7 +48,7 @@ class FakeStep extends Step {
       if (due === undefined) break;
       this.timers = this.timers.filter((timer) => timer !== due);
       this.at(due.atMs);
-      this.changes.onTimer(due.step);
+      this.changes.onTimer(due.cycle);
     }
     this.at(untilMs);
   }
@@ -68,9 +68,9 @@ class FakeStep extends Step {
 }
 
 function startChange(commits?: string): FakeStep {
-  const step = new FakeStep();
-  step.changes.begin({ id: 7, change: JOIN, commits });
-  return step;
+  const cycle = new FakeStep();
+  cycle.changes.begin({ id: 7, change: JOIN, commits });
+  return cycle;
 }
 
 const NEXT = { ...TOPOLOGY, epoch: 2 };
@@ -78,12 +78,12 @@ const planned = { status: 'planned', document: encodeTopology(NEXT) } as const;
 
 describe('planning a topology change', () => {
   it('a coordinator forwards a plan request to one member and returns its response', () => {
-    const step = startChange();
-    expect(step.sent).toEqual([
+    const cycle = startChange();
+    expect(cycle.sent).toEqual([
       { to: 'a', request: { kind: 'changeRequest', id: 1, ...JOIN, commits: undefined } },
     ]);
-    expect(step.respondFrom('a', planned)).toBe(true);
-    expect(step.responses.get(7)).toEqual({
+    expect(cycle.respondFrom('a', planned)).toBe(true);
+    expect(cycle.responses.get(7)).toEqual({
       kind: 'changeStatus',
       status: 'planned',
       digest: DIGEST,
@@ -91,30 +91,30 @@ describe('planning a topology change', () => {
       reason: '',
       epoch: 1,
     });
-    step.advance(60_000);
-    expect(step.recipients).toEqual(['a']);
+    cycle.advance(60_000);
+    expect(cycle.recipients).toEqual(['a']);
   });
 
   it('a coordinator tries another member after 2 s without a response, and accepts a response from either', () => {
-    const step = startChange();
-    step.advance(1_999);
-    expect(step.recipients).toEqual(['a']);
-    step.advance(1);
-    expect(step.recipients).toEqual(['a', 'b']);
-    step.respondFrom('a', { status: 'refused', reason: 'no' });
-    expect(step.responses.get(7)).toMatchObject({ status: 'refused', reason: 'no' });
+    const cycle = startChange();
+    cycle.advance(1_999);
+    expect(cycle.recipients).toEqual(['a']);
+    cycle.advance(1);
+    expect(cycle.recipients).toEqual(['a', 'b']);
+    cycle.respondFrom('a', { status: 'refused', reason: 'no' });
+    expect(cycle.responses.get(7)).toMatchObject({ status: 'refused', reason: 'no' });
   });
 
   it('a coordinator tries another member at once when the first is gone', () => {
-    const step = startChange();
-    step.changes.onUndelivered('a', [99, step.messageId]);
-    expect(step.recipients).toEqual(['a', 'b']);
-    step.changes.onUndelivered('b', [98]);
-    expect(step.recipients).toEqual(['a', 'b']);
+    const cycle = startChange();
+    cycle.changes.onUndelivered('a', [99, cycle.messageId]);
+    expect(cycle.recipients).toEqual(['a', 'b']);
+    cycle.changes.onUndelivered('b', [98]);
+    expect(cycle.recipients).toEqual(['a', 'b']);
     // The first request's timer must not count against the second.
-    step.at(1_000);
-    step.changes.onTimer(1);
-    expect(step.recipients).toEqual(['a', 'b']);
+    cycle.at(1_000);
+    cycle.changes.onTimer(1);
+    expect(cycle.recipients).toEqual(['a', 'b']);
   });
 
   it('a change request fails when all members are gone, when none is usable, and after 10 s without a response', () => {
@@ -136,49 +136,49 @@ describe('planning a topology change', () => {
   });
 
   it('a pending change request is also sent to a member that comes back meanwhile', () => {
-    const step = new FakeStep();
-    step.proposers = ['a'];
-    step.changes.begin({ id: 7, change: JOIN, commits: undefined });
-    step.advance(4_500);
-    step.proposers = ['a', 'b'];
-    step.advance(1_500);
-    expect(step.recipients).toEqual(['a', 'b']);
+    const cycle = new FakeStep();
+    cycle.proposers = ['a'];
+    cycle.changes.begin({ id: 7, change: JOIN, commits: undefined });
+    cycle.advance(4_500);
+    cycle.proposers = ['a', 'b'];
+    cycle.advance(1_500);
+    expect(cycle.recipients).toEqual(['a', 'b']);
   });
 
   it('a change request is refused while no topology is known', () => {
-    const step = new FakeStep();
-    step.proposers = undefined;
-    step.changes.begin({ id: 7, change: JOIN, commits: undefined });
-    expect(step.responses.get(7)).toEqual({ kind: 'noResponse', why: 'not_ready' });
+    const cycle = new FakeStep();
+    cycle.proposers = undefined;
+    cycle.changes.begin({ id: 7, change: JOIN, commits: undefined });
+    expect(cycle.responses.get(7)).toEqual({ kind: 'noResponse', why: 'not_ready' });
   });
 });
 
 describe('concurrent topology changes', () => {
   it('a second change request is refused until the first has ended', () => {
-    const step = startChange();
-    step.changes.begin({ id: 8, change: JOIN, commits: undefined });
-    expect(step.responses.get(8)).toEqual({ kind: 'noResponse', why: 'overloaded' });
-    step.respondFrom('a', planned);
-    step.changes.begin({ id: 9, change: JOIN, commits: DIGEST });
-    expect(step.responses.has(9)).toBe(false);
-    expect(step.sent.at(-1)?.request.commits).toBe(DIGEST);
+    const cycle = startChange();
+    cycle.changes.begin({ id: 8, change: JOIN, commits: undefined });
+    expect(cycle.responses.get(8)).toEqual({ kind: 'noResponse', why: 'overloaded' });
+    cycle.respondFrom('a', planned);
+    cycle.changes.begin({ id: 9, change: JOIN, commits: DIGEST });
+    expect(cycle.responses.has(9)).toBe(false);
+    expect(cycle.sent.at(-1)?.request.commits).toBe(DIGEST);
   });
 
   it('the member that responded last gets the next request, so that two members do not propose one change', () => {
-    const step = startChange();
-    step.changes.onUndelivered('a', [step.messageId]);
-    step.respondFrom('b', planned);
-    step.changes.begin({ id: 8, change: JOIN, commits: DIGEST });
-    expect(step.recipients).toEqual(['a', 'b', 'b']);
+    const cycle = startChange();
+    cycle.changes.onUndelivered('a', [cycle.messageId]);
+    cycle.respondFrom('b', planned);
+    cycle.changes.begin({ id: 8, change: JOIN, commits: DIGEST });
+    expect(cycle.recipients).toEqual(['a', 'b', 'b']);
   });
 });
 
 describe('invalid change responses', () => {
   it('a change response from a member that was not tried, or with another id, is ignored', () => {
-    const step = startChange();
-    step.respondFrom('b', planned);
-    step.respondFrom('a', { ...planned, id: 55 });
-    expect(step.responses.size).toBe(0);
+    const cycle = startChange();
+    cycle.respondFrom('b', planned);
+    cycle.respondFrom('a', { ...planned, id: 55 });
+    expect(cycle.responses.size).toBe(0);
   });
 
   it('a change response that does not fit the request is rejected', () => {
@@ -193,23 +193,23 @@ describe('invalid change responses', () => {
   });
 
   it('a change response with a corrupt topology is rejected, and another member is tried', () => {
-    const step = startChange();
-    expect(() => step.respondFrom('a', { ...planned, document: planned.document.subarray(1) })).toThrow(
+    const cycle = startChange();
+    expect(() => cycle.respondFrom('a', { ...planned, document: planned.document.subarray(1) })).toThrow(
       DecodeError,
     );
-    step.advance(2_000);
-    expect(step.recipients).toEqual(['a', 'b']);
-    step.respondFrom('b', planned);
-    expect(step.responses.get(7)?.kind).toBe('changeStatus');
+    cycle.advance(2_000);
+    expect(cycle.recipients).toEqual(['a', 'b']);
+    cycle.respondFrom('b', planned);
+    expect(cycle.responses.get(7)?.kind).toBe('changeStatus');
   });
 });
 
 it.each(['proposed', 'chosen', 'refused'] as const)(
   'a commit may get the status %s, with the member’s epoch',
   (status) => {
-    const step = startChange(DIGEST);
-    step.respondFrom('a', { status });
-    expect(step.responses.get(7)).toMatchObject({
+    const cycle = startChange(DIGEST);
+    cycle.respondFrom('a', { status });
+    expect(cycle.responses.get(7)).toMatchObject({
       kind: 'changeStatus',
       status,
       document: undefined,

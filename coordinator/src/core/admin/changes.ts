@@ -2,7 +2,7 @@ import type { ChangeResponse } from '@circlet/shared/protocol/operator-node/chan
 import type { Message } from '@circlet/shared/protocol/message.ts';
 import { decodeTopology } from '@circlet/shared/ring/topology.ts';
 import type { ClusterState } from '../cluster/cluster-state.ts';
-import type { Step } from '../step.ts';
+import type { Cycle } from '../cycle.ts';
 import type { TopologyChangeRequest, TopologyChangeResponse } from './operator-requests.ts';
 
 interface PendingChange {
@@ -28,7 +28,7 @@ const TIMEOUT_MS = 10_000;
  *                      waiting for a, b --response from either, or none within 10 s--> idle
  */
 export class TopologyChanges {
-  private readonly step: Step;
+  private readonly cycle: Cycle;
   private readonly clusterState: Pick<ClusterState, 'cluster' | 'proposers'>;
   private pending: PendingChange | undefined;
   /**
@@ -38,21 +38,21 @@ export class TopologyChanges {
   /** The number of the latest timer. Earlier timers are ignored. */
   private timer = 0;
 
-  constructor(step: Step, clusterState: Pick<ClusterState, 'cluster' | 'proposers'>) {
-    this.step = step;
+  constructor(cycle: Cycle, clusterState: Pick<ClusterState, 'cluster' | 'proposers'>) {
+    this.cycle = cycle;
     this.clusterState = clusterState;
   }
 
   begin(request: TopologyChangeRequest): void {
-    const { step } = this;
+    const { cycle } = this;
     if (this.pending !== undefined) {
-      step.respond(request.id, { kind: 'noResponse', why: 'overloaded' });
+      cycle.respond(request.id, { kind: 'noResponse', why: 'overloaded' });
     } else if (this.clusterState.proposers === undefined) {
-      step.respond(request.id, { kind: 'noResponse', why: 'not_ready' });
+      cycle.respond(request.id, { kind: 'noResponse', why: 'not_ready' });
     } else {
-      const deadlineMs = step.nowMs + TIMEOUT_MS;
+      const deadlineMs = cycle.nowMs + TIMEOUT_MS;
       const noMembers = { tried: new Set<string>(), awaited: new Set<string>() };
-      this.pending = { request, messageId: step.nextId(), deadlineMs, ...noMembers };
+      this.pending = { request, messageId: cycle.nextId(), deadlineMs, ...noMembers };
       this.advance(this.pending);
     }
   }
@@ -86,8 +86,8 @@ export class TopologyChanges {
 
   /** Tries one more member, or gives up if time or members have run out. */
   private advance(pending: PendingChange): void {
-    const { step } = this;
-    const leftMs = pending.deadlineMs - step.nowMs;
+    const { cycle } = this;
+    const leftMs = pending.deadlineMs - cycle.nowMs;
     const usable = this.clusterState.proposers?.filter((name) => !pending.tried.has(name)) ?? [];
     const next = usable.find((name) => name === this.lastResponder) ?? usable[0];
     if (leftMs <= 0 || (next === undefined && pending.awaited.size === 0)) {
@@ -97,14 +97,14 @@ export class TopologyChanges {
     if (next !== undefined) {
       pending.tried.add(next);
       pending.awaited.add(next);
-      step.send({ role: 'storage', name: next }, messageOf(pending.messageId, pending.request));
+      cycle.send({ role: 'storage', name: next }, messageOf(pending.messageId, pending.request));
     }
-    step.wake(Math.min(MEMBER_TIMEOUT_MS, leftMs), { kind: 'change', number: ++this.timer });
+    cycle.wake(Math.min(MEMBER_TIMEOUT_MS, leftMs), { kind: 'change', number: ++this.timer });
   }
 
   private end({ request }: PendingChange, response: TopologyChangeResponse): void {
     this.pending = undefined;
-    this.step.respond(request.id, response);
+    this.cycle.respond(request.id, response);
   }
 }
 

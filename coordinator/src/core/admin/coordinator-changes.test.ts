@@ -4,7 +4,7 @@ import { encodeTopology, Ring, type Topology } from '@circlet/shared/ring/topolo
 import { beforeEach, expect, it } from 'vitest';
 import { Admission } from '../admission/admission.ts';
 import { Coordinator, type CoordinatorEvent } from '../coordinator.ts';
-import type { CoordinatorEffect } from '../step.ts';
+import type { CoordinatorEffect } from '../cycle.ts';
 import { nodeReport } from '../../../testing/node-report.ts';
 import { DIGEST_KEY, TOPOLOGY } from '../../../testing/scripted-env.ts';
 

@@ -5,10 +5,10 @@ import { beforeEach, expect, it } from 'vitest';
 import type { CoordinatorResponse } from '../responses.ts';
 import { NodeForwarder } from './node-forwarder.ts';
 import { DIGEST_KEY, TOPOLOGY } from '../../../testing/scripted-env.ts';
-import { type CoordinatorTimer, Step } from '../step.ts';
+import { type CoordinatorTimer, Cycle } from '../cycle.ts';
 
 /** A step in which the test plays the storage nodes, the clock and the operators. */
-class FakeStep extends Step {
+class FakeStep extends Cycle {
   ring: Ring | undefined = new Ring(TOPOLOGY, DIGEST_KEY);
   readonly gone = new Set<string>();
   readonly sent: { readonly to: string; readonly request: Message }[] = [];
@@ -32,11 +32,11 @@ class FakeStep extends Step {
   }
 }
 
-let step: FakeStep;
+let cycle: FakeStep;
 let requests: NodeForwarder;
 beforeEach(() => {
-  step = new FakeStep();
-  requests = new NodeForwarder(step, step);
+  cycle = new FakeStep();
+  requests = new NodeForwarder(cycle, cycle);
 });
 
 const RESPONSE = {
@@ -52,34 +52,34 @@ const discard = (id = 1, previewId?: number) =>
 
 it('an operator request goes only to its node, whose response is returned once', () => {
   discard(1, 5);
-  expect(step.sent).toEqual([
+  expect(cycle.sent).toEqual([
     { to: 'd', request: { kind: 'discardRequest', id: 1, target: 'a', previewId: 5 } },
   ]);
   requests.onResponse('e', 1, RESPONSE);
   requests.onResponse('d', 0, RESPONSE);
-  expect(step.responses).toEqual([]);
+  expect(cycle.responses).toEqual([]);
   requests.onResponse('d', 1, RESPONSE);
   requests.onResponse('d', 1, RESPONSE);
   requests.expire(1);
-  expect(step.responses).toEqual([[1, RESPONSE]]);
+  expect(cycle.responses).toEqual([[1, RESPONSE]]);
 });
 
 it('an operator request to a node that gets no response reports why', () => {
-  const { ring } = step;
-  step.ring = undefined;
+  const { ring } = cycle;
+  cycle.ring = undefined;
   discard(1);
-  step.ring = ring;
-  step.gone.add('d');
+  cycle.ring = ring;
+  cycle.gone.add('d');
   discard(2);
-  step.gone.clear();
-  expect(step.sent).toEqual([]);
+  cycle.gone.clear();
+  expect(cycle.sent).toEqual([]);
   discard(3);
   requests.onUndelivered('e', [1]);
   requests.onUndelivered('d', [0, 1]);
   discard(4);
-  expect(step.woken).toEqual([1, 2]);
+  expect(cycle.woken).toEqual([1, 2]);
   requests.expire(2);
-  expect(step.responses).toEqual(
+  expect(cycle.responses).toEqual(
     ['not_ready', 'unreachable', 'unreachable', 'silent'].map((why, i) => [
       i + 1,
       { kind: 'noResponse', why },
@@ -89,8 +89,8 @@ it('an operator request to a node that gets no response reports why', () => {
 
 it('a coordinator has at most 16 operator requests to nodes in flight', () => {
   for (let id = 0; id < 17; id++) discard(id);
-  expect(step.responses).toEqual([[16, { kind: 'noResponse', why: 'overloaded' }]]);
+  expect(cycle.responses).toEqual([[16, { kind: 'noResponse', why: 'overloaded' }]]);
   requests.onResponse('d', 1, RESPONSE);
   discard(17);
-  expect(step.sent).toHaveLength(17);
+  expect(cycle.sent).toHaveLength(17);
 });

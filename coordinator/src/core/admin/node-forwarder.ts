@@ -2,7 +2,7 @@ import { NODES_MAX } from '@circlet/shared/protocol/limits.ts';
 import type { Message } from '@circlet/shared/protocol/message.ts';
 import type { NodeResponse, NoResponse } from './operator-requests.ts';
 import type { ClusterState } from '../cluster/cluster-state.ts';
-import type { Step } from '../step.ts';
+import type { Cycle } from '../cycle.ts';
 
 interface Pending {
   readonly requestId: number;
@@ -22,28 +22,28 @@ export const INQUIRY_LIMITS: Limits = { pendingMax: 3 * NODES_MAX, timeoutMs: 4_
 
 /** Forwards requests that one storage node answers: about hints, backups, its release, or counts of keys. */
 export class NodeForwarder {
-  private readonly step: Step;
+  private readonly cycle: Cycle;
   private readonly clusterState: Pick<ClusterState, 'ring' | 'isUsable'>;
   private readonly limits: Limits;
   private readonly pending = new Map<number, Pending>();
 
-  constructor(step: Step, clusterState: Pick<ClusterState, 'ring' | 'isUsable'>, limits = OPERATOR_LIMITS) {
-    this.step = step;
+  constructor(cycle: Cycle, clusterState: Pick<ClusterState, 'ring' | 'isUsable'>, limits = OPERATOR_LIMITS) {
+    this.cycle = cycle;
     this.limits = limits;
     this.clusterState = clusterState;
   }
 
   begin(id: number, node: string, messageWith: (messageId: number) => Message): void {
-    const { step } = this;
+    const { cycle } = this;
     const why = this.refusalReason(node);
     if (why !== undefined) {
-      step.respond(id, { kind: 'noResponse', why });
+      cycle.respond(id, { kind: 'noResponse', why });
       return;
     }
-    const messageId = step.nextId();
+    const messageId = cycle.nextId();
     this.pending.set(messageId, { requestId: id, node });
-    step.send({ role: 'storage', name: node }, messageWith(messageId));
-    step.wake(this.limits.timeoutMs, { kind: 'nodeRequest', messageId });
+    cycle.send({ role: 'storage', name: node }, messageWith(messageId));
+    cycle.wake(this.limits.timeoutMs, { kind: 'nodeRequest', messageId });
   }
 
   onResponse(from: string, messageId: number, response: NodeResponse): void {
@@ -69,6 +69,6 @@ export class NodeForwarder {
     const pending = this.pending.get(messageId);
     if (pending === undefined) return;
     this.pending.delete(messageId);
-    this.step.respond(pending.requestId, response);
+    this.cycle.respond(pending.requestId, response);
   }
 }

@@ -2,21 +2,21 @@ import { describe, expect, it } from 'vitest';
 import { Admission } from './admission.ts';
 import { LargeKeys } from './large-keys.ts';
 import { Transfers, WINDOW_BYTES } from './transfers.ts';
-import { Step } from '../step.ts';
+import { Cycle } from '../cycle.ts';
 
 const MIB = 1024 * 1024;
 
 function rig(bytesMax: number) {
-  const step = new Step();
+  const cycle = new Cycle();
   const admission = new Admission({ bytesMax });
-  const transfers = new Transfers(step, admission);
+  const transfers = new Transfers(cycle, admission);
   const running = new Map<string, () => void>();
   const refused: string[] = [];
   const enter = (name: string, bytes: number, does: 'read' | 'write' = 'write') =>
     transfers.enter(
       {
         bytes,
-        deadlineMs: step.nowMs + 5_000,
+        deadlineMs: cycle.nowMs + 5_000,
         start: (onFinish) => running.set(name, onFinish),
         refuse: () => refused.push(name),
       },
@@ -26,8 +26,8 @@ function rig(bytesMax: number) {
     running.get(name)?.();
     running.delete(name);
   };
-  const at = (monoMs: number) => step.begin({ monoMs, wallMs: 0 });
-  return { step, admission, transfers, running, refused, enter, finish, at };
+  const at = (monoMs: number) => cycle.begin({ monoMs, wallMs: 0 });
+  return { cycle, admission, transfers, running, refused, enter, finish, at };
 }
 
 describe('admission of large transfers', () => {
@@ -60,10 +60,10 @@ describe('admission of large transfers', () => {
   });
 
   it('a transfer that has queued for half of its time is refused, and its bytes are freed', () => {
-    const { step, admission, transfers, running, refused, enter, finish, at } = rig(64 * MIB);
+    const { cycle, admission, transfers, running, refused, enter, finish, at } = rig(64 * MIB);
     enter('a', WINDOW_BYTES);
     enter('b', MIB);
-    const [wake] = step.effects;
+    const [wake] = cycle.effects;
     if (wake?.kind !== 'schedule' || wake.timer.kind !== 'admission') throw new Error('no timer was set');
     expect(wake.afterMs).toBe(2_500);
     at(2_500);

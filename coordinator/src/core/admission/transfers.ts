@@ -1,4 +1,4 @@
-import type { Step } from '../step.ts';
+import type { Cycle } from '../cycle.ts';
 import type { Admission } from './admission.ts';
 
 /** A read or a write of more than `SMALL_BYTES_MAX`. */
@@ -30,20 +30,20 @@ interface Queued {
  */
 export class Transfers {
   private windowBytes = 0;
-  private readonly step: Step;
+  private readonly cycle: Cycle;
   private readonly admission: Admission;
   /** By id, in the order of arrival. */
   private readonly queue = new Map<number, Queued>();
   private isStarting = false;
 
-  constructor(step: Step, admission: Admission) {
-    this.step = step;
+  constructor(cycle: Cycle, admission: Admission) {
+    this.cycle = cycle;
     this.admission = admission;
   }
 
   /** Queues or refuses a transfer. */
   enter(transfer: Transfer, does: 'read' | 'write'): void {
-    const { nowMs } = this.step;
+    const { nowMs } = this.cycle;
     const maxWaitMs = (transfer.deadlineMs - nowMs) / 2;
     const hasRoom = this.admission.hasRoomForTransfer(transfer.bytes, does);
     // If the head of the queue has waited nearly that long, this transfer would only be refused later.
@@ -52,11 +52,11 @@ export class Transfers {
       transfer.refuse();
       return;
     }
-    const id = this.step.nextId();
+    const id = this.cycle.nextId();
     this.admission.largeBytes += transfer.bytes;
     this.queue.set(id, { transfer, sinceMs: nowMs });
     this.startNext();
-    if (this.queue.has(id)) this.step.wake(maxWaitMs, { kind: 'admission', id });
+    if (this.queue.has(id)) this.cycle.wake(maxWaitMs, { kind: 'admission', id });
   }
 
   /** Refuses a transfer that is still queued when its timer fires. */
@@ -77,7 +77,7 @@ export class Transfers {
     for (const [id, { transfer }] of this.queue) {
       if (this.windowBytes >= WINDOW_BYTES) break;
       this.queue.delete(id);
-      if (this.step.nowMs >= transfer.deadlineMs) {
+      if (this.cycle.nowMs >= transfer.deadlineMs) {
         this.admission.largeBytes -= transfer.bytes;
         transfer.refuse();
         continue;

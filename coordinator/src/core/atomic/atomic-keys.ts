@@ -8,7 +8,7 @@ import type { Scheduler } from '../flow/scheduler.ts';
 import type { ActiveRequests } from '../request/active-requests.ts';
 import { unsent } from '../request/run.ts';
 import type { Operations } from '../rpc/operations.ts';
-import type { Step } from '../step.ts';
+import type { Cycle } from '../cycle.ts';
 import { commandOf } from './command.ts';
 import type { AtomicAction, AtomicResult, AtomicWriteAction } from './contract.ts';
 import { clockFor } from './expiry-clock.ts';
@@ -34,16 +34,16 @@ export class AtomicKeys {
   readonly registers: Registers;
   readonly settler: Settler;
   readonly lanes = new Lanes();
-  private readonly step: Step;
+  private readonly cycle: Cycle;
   private readonly scheduler: Scheduler;
   private readonly operations: Operations;
 
-  constructor(step: Step, scheduler: Scheduler, operations: Operations, requests: ActiveRequests) {
-    this.step = step;
+  constructor(cycle: Cycle, scheduler: Scheduler, operations: Operations, requests: ActiveRequests) {
+    this.cycle = cycle;
     this.scheduler = scheduler;
     this.operations = operations;
-    this.registers = new Registers(step, operations, requests);
-    this.settler = new Settler(step, scheduler, this.registers);
+    this.registers = new Registers(cycle, operations, requests);
+    this.settler = new Settler(cycle, scheduler, this.registers);
   }
 
   *run(scope: Scope, key: FullKey, action: AtomicAction): Flow<Decided> {
@@ -95,7 +95,7 @@ export class AtomicKeys {
   }
 
   private *waitForIntent(scope: Scope, key: FullKey, { value, reply }: Voted): Flow<void> {
-    this.step.log('debug', 'atomic_blocked');
+    this.cycle.log('debug', 'atomic_blocked');
     const waited = yield* caught(
       this.untilLastStart(scope, this.settler.waitFor(key, value.intent, reply.detail)),
     );

@@ -8,7 +8,7 @@ import { majorityOfOwners } from '../request/quorum.ts';
 import type { Command } from '../rpc/operation.ts';
 import type { Operations } from '../rpc/operations.ts';
 import type { OperationSubject, StepLabel } from '../rpc/report.ts';
-import type { Step } from '../step.ts';
+import type { Cycle } from '../cycle.ts';
 import { endsTransaction, isRead } from './command.ts';
 import { type Chosen, ConsensusOperation, type ConsensusReport, type Suspension } from './consensus.ts';
 import type { KnownLeads } from './known-leads.ts';
@@ -16,7 +16,7 @@ import type { Scope } from './scope.ts';
 
 /** What the runs of one coordinator share. */
 export interface ConsensusEnv {
-  readonly step: Step;
+  readonly cycle: Cycle;
   readonly operations: Operations;
   readonly requests: ActiveRequests;
   readonly knownLeads: KnownLeads;
@@ -41,7 +41,7 @@ export class ConsensusRun {
     this.command = command;
     this.subject = { does: isRead(command) ? 'read' : 'write', key, quorum, step: label };
     this.operation = new ConsensusOperation({
-      id: env.step.nextId(),
+      id: env.cycle.nextId(),
       key,
       position: positionOf(key),
       command,

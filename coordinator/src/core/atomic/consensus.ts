@@ -6,7 +6,7 @@ import type { FullKey } from '@circlet/shared/ring/key.ts';
 import { type RingPosition, prefixOf, vnodeOf } from '@circlet/shared/ring/position.ts';
 import type { PreferenceList } from '@circlet/shared/ring/preference-list.ts';
 import { type Failure, type Outcome, overloaded, type Quorum } from '../client.ts';
-import { patienceOf, quorumFor } from '../request/quorum.ts';
+import { downAfterOf, quorumFor } from '../request/quorum.ts';
 import type { Command, Operation, OperationEnv, Reply, RequestFailure } from '../rpc/operation.ts';
 import { OwnerWait, replicasOf } from '../rpc/owner-wait.ts';
 import { needsBusyOwner } from '../write/backpressure.ts';
@@ -99,7 +99,7 @@ export class ConsensusOperation implements Operation {
     this.tracedFor = options.tracedFor;
     this.options = options;
     this.quorum = options.quorum;
-    this.wait = new OwnerWait(this, options.deadlineMs, patienceOf(options.quorum));
+    this.wait = new OwnerWait(this, options.deadlineMs, downAfterOf(options.quorum));
   }
 
   begin(env: OperationEnv): void {

@@ -12,7 +12,7 @@ import { majorityOfOwners } from '../request/quorum.ts';
 import type { Command } from '../rpc/operation.ts';
 import type { Operations } from '../rpc/operations.ts';
 import type { StepLabel } from '../rpc/report.ts';
-import type { Step } from '../step.ts';
+import type { Cycle } from '../cycle.ts';
 import { commandOf, isRead } from './command.ts';
 import { ConsensusRun, type ConsensusEnv } from './consensus-run.ts';
 import { clockFor } from './expiry-clock.ts';
@@ -29,16 +29,16 @@ export interface ProposeOptions {
 
 /** Linearizable operations on the register of one atomic key (rules 26 to 31). They show an intent, and do not resolve it. */
 export class Registers {
-  private readonly step: Step;
+  private readonly cycle: Cycle;
   private readonly operations: Operations;
   private readonly requests: ActiveRequests;
   private readonly consensusEnv: ConsensusEnv;
 
-  constructor(step: Step, operations: Operations, requests: ActiveRequests) {
-    this.step = step;
+  constructor(cycle: Cycle, operations: Operations, requests: ActiveRequests) {
+    this.cycle = cycle;
     this.operations = operations;
     this.requests = requests;
-    this.consensusEnv = { step, operations, requests, knownLeads: new KnownLeads() };
+    this.consensusEnv = { cycle, operations, requests, knownLeads: new KnownLeads() };
   }
 
   /** Makes a strict read, and goes through the lead if that does not settle it (rule 28). */
@@ -74,7 +74,7 @@ export class Registers {
       return decode();
     } catch (error) {
       if (!(error instanceof DecodeError)) throw error;
-      this.step.log('alarm', 'value_damaged', { error: error.message });
+      this.cycle.log('alarm', 'value_damaged', { error: error.message });
       throw new Failed({ code: 'internal', outcome });
     }
   }

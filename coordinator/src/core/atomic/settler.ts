@@ -3,7 +3,7 @@ import type { FullKey } from '@circlet/shared/ring/key.ts';
 import type { Commit, Intent } from '@circlet/shared/transaction/intent.ts';
 import { callback, caught, type Failed, type Flow, unlessFailed } from '../flow/flow.ts';
 import type { Scheduler } from '../flow/scheduler.ts';
-import type { Step } from '../step.ts';
+import type { Cycle } from '../cycle.ts';
 import { commandOfStep } from './command.ts';
 import type { Registers } from './registers.ts';
 import type { Voted } from './results.ts';
@@ -18,21 +18,21 @@ const POLL_MS = { min: 1, max: 50 };
 
 /** Ends intents, the coordinator's own and those that others have left (rule 49). */
 export class Settler {
-  private readonly step: Step;
+  private readonly cycle: Cycle;
   private readonly scheduler: Scheduler;
   private readonly registers: Registers;
   /** One flow watches an intent for all requests, and one applies a transaction for all its keys. */
   private readonly waiting = new Map<string, ((result: void | Failed) => void)[]>();
 
-  constructor(step: Step, scheduler: Scheduler, registers: Registers) {
-    this.step = step;
+  constructor(cycle: Cycle, scheduler: Scheduler, registers: Registers) {
+    this.cycle = cycle;
     this.scheduler = scheduler;
     this.registers = registers;
   }
 
   /** Brings a key's replicas up to date, and settles its intent if its coordinator does not. */
   *settleKey(key: FullKey): Flow<void> {
-    const { value, reply } = yield* this.registers.readThroughLead(settlingScope(this.step.nowMs), key);
+    const { value, reply } = yield* this.registers.readThroughLead(settlingScope(this.cycle.nowMs), key);
     yield* this.waitFor(key, value.intent, reply.detail);
   }
 
@@ -56,15 +56,15 @@ export class Settler {
   }
 
   private *watch(key: FullKey, intent: Intent, ageMs: number): Flow<void> {
-    const { step } = this;
-    const beganMs = step.nowMs;
-    while (ageMs + step.nowMs - beganMs < intent.patienceMs) {
-      yield* this.scheduler.sleep(Math.min(POLL_MS.max, POLL_MS.min + (step.nowMs - beganMs) / 2));
-      const { value } = yield* this.registers.read(settlingScope(step.nowMs), key);
+    const { cycle } = this;
+    const beganMs = cycle.nowMs;
+    while (ageMs + cycle.nowMs - beganMs < intent.leaseMs) {
+      yield* this.scheduler.sleep(Math.min(POLL_MS.max, POLL_MS.min + (cycle.nowMs - beganMs) / 2));
+      const { value } = yield* this.registers.read(settlingScope(cycle.nowMs), key);
       if (value.intent?.mark !== intent.mark) return;
     }
     const outcome = yield* this.settle(intent, [{ key, mark: intent.mark }]);
-    step.log('debug', 'intent_settled', { outcome });
+    cycle.log('debug', 'intent_settled', { outcome });
   }
 
   /**
@@ -108,7 +108,7 @@ export class Settler {
   }
 
   private run(key: FullKey, step: TransactionStep, turn?: Turn): Flow<Voted> {
-    const scope = settlingScope(this.step.nowMs);
+    const scope = settlingScope(this.cycle.nowMs);
     return this.registers.propose(scope, commandOfStep(scope, key, step, { turn }));
   }
 }

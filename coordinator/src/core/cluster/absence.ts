@@ -7,14 +7,14 @@ import type { BusView } from './bus-view.ts';
 export const RECONNECT_MS = 1_500;
 
 /** A node that has been absent for less may only be changing its NATS server. */
-export const PATIENCE_MS_MIN = RECONNECT_MS;
+export const DOWN_AFTER_MS_MIN = RECONNECT_MS;
 
 /**
  * Returns how long a node must have been absent before a request with this timeout goes on without it. The last
  * tenth of the timeout is left for doing so.
  */
-export function patienceFor(timeoutMs: number): number {
-  return Math.max(PATIENCE_MS_MIN, 0.9 * timeoutMs);
+export function downAfterFor(timeoutMs: number): number {
+  return Math.max(DOWN_AFTER_MS_MIN, 0.9 * timeoutMs);
 }
 
 /** Records since when one node has been away, and why. Its `NodeView` draws the conclusions. */

@@ -13,7 +13,7 @@ import { HangDetector } from './hang-detector.ts';
 import { NodeView } from './node-view.ts';
 import type { ReportedStatus } from './reported-status.ts';
 import { Settling } from './settling.ts';
-import type { Step } from '../step.ts';
+import type { Cycle } from '../cycle.ts';
 
 /**
  * The coordinator's view of the cluster: the topology, which it learns from storage nodes and never decides,
@@ -29,7 +29,7 @@ export class ClusterState {
   /** The coordinator's zone, if it knows it. */
   readonly zone: string | undefined;
   readonly bus = new BusView();
-  private readonly step: Step;
+  private readonly cycle: Cycle;
   private readonly smallBytesMax: number;
   private readonly clusterKey: SipKey;
   private readonly nodes = new Map<string, NodeView>();
@@ -45,14 +45,14 @@ export class ClusterState {
   private adoptedMs = Number.NEGATIVE_INFINITY;
 
   constructor(
-    step: Step,
+    cycle: Cycle,
     cluster: string,
     clusterKey: SipKey,
     smallBytesMax = SMALL_BYTES_MAX,
     zone?: string,
   ) {
     this.zone = zone;
-    this.step = step;
+    this.cycle = cycle;
     this.smallBytesMax = smallBytesMax;
     this.cluster = cluster;
     this.clusterKey = clusterKey;
@@ -76,7 +76,7 @@ export class ClusterState {
   } {
     const view = this.nodes.get(name);
     return {
-      reachable: view?.isReachable(this.step.nowMs) ?? false,
+      reachable: view?.isReachable(this.cycle.nowMs) ?? false,
       lastReport: view?.status.lastReport,
       reportEpoch: view?.status.reportEpoch,
       liveKeys: view?.status.liveKeys,
@@ -101,13 +101,13 @@ export class ClusterState {
   }
 
   isUsable(name: string): boolean {
-    return this.isConnected && this.node(name).isUsable(this.step.nowMs);
+    return this.isConnected && this.node(name).isUsable(this.cycle.nowMs);
   }
 
   /** The active members that can propose a change, in name order. A member whose store is read-only cannot. */
   get proposers(): readonly string[] | undefined {
     const canPropose = ({ name, state }: Member) =>
-      this.isConnected && state === 'active' && this.node(name).canCommit(this.step.nowMs);
+      this.isConnected && state === 'active' && this.node(name).canCommit(this.cycle.nowMs);
     return this.ring?.topology.members.filter(canPropose).map(({ name }) => name);
   }
 
@@ -119,7 +119,7 @@ export class ClusterState {
   // ---- heartbeats ----
 
   onBusChange(isUp: boolean): void {
-    const { nowMs } = this.step;
+    const { nowMs } = this.cycle;
     // The transport may report a failed attempt to reconnect.
     if (!isUp && !this.isConnected) return;
     this.isConnected = isUp;
@@ -139,8 +139,8 @@ export class ClusterState {
   }
 
   /** Whether to begin a request. One that arrives just after the bus was lost waits for it, as for absent owners. */
-  takesRequests(patienceMs: number): boolean {
-    return this.ring !== undefined && (this.isConnected || this.step.nowMs - this.connectedMs < patienceMs);
+  takesRequests(downAfterMs: number): boolean {
+    return this.ring !== undefined && (this.isConnected || this.cycle.nowMs - this.connectedMs < downAfterMs);
   }
 
   /**
@@ -151,8 +151,8 @@ export class ClusterState {
     if (this.ring?.member(name) === undefined) return undefined;
     const view = this.node(name);
     const isRestarted = view.boot !== undefined && view.boot !== boot;
-    this.bus.heardMs = this.step.nowMs;
-    view.recordMessage(boot, this.step.nowMs);
+    this.bus.heardMs = this.cycle.nowMs;
+    view.recordMessage(boot, this.cycle.nowMs);
     if (!isHeartbeatAck && view.status.lastReport?.ready === true) this.onAnswer(view);
     // A restarted node is unusable until it has acknowledged a heartbeat, so send one now.
     if (isRestarted && !isHeartbeatAck) this.sendHeartbeat(view);
@@ -161,7 +161,7 @@ export class ClusterState {
 
   /** Records a message from a node that is ready. */
   private onAnswer(view: NodeView): void {
-    const { nowMs } = this.step;
+    const { nowMs } = this.cycle;
     view.absence.onAnswer();
     const stallMs = this.bus.recordAnswer(nowMs);
     if (stallMs > 0) for (const { absence } of this.nodes.values()) absence.onStallEnded(stallMs, nowMs);
@@ -169,7 +169,7 @@ export class ClusterState {
 
   /** Skips a node for which the bus found no subscriber. */
   markMissing(view: NodeView): void {
-    const { nowMs } = this.step;
+    const { nowMs } = this.cycle;
     if (view.isUsable(nowMs)) view.absence.onLeft(view.boot, nowMs);
     view.markMissing();
   }
@@ -179,27 +179,27 @@ export class ClusterState {
     for (const view of this.nodes.values()) {
       if (view.name !== (name ?? view.name)) continue;
       view.absence.onRerouted();
-      if (!view.isUsable(this.step.nowMs)) this.sendHeartbeat(view);
+      if (!view.isUsable(this.cycle.nowMs)) this.sendHeartbeat(view);
     }
   }
 
   sendHeartbeats(): void {
-    const { step, ring } = this;
+    const { cycle, ring } = this;
     if (ring === undefined || this.isAbandoned(ring)) {
-      this.broadcastMs = step.nowMs;
-      step.send(EVERY_STORAGE, { kind: 'topologyRequest' });
+      this.broadcastMs = cycle.nowMs;
+      cycle.send(EVERY_STORAGE, { kind: 'topologyRequest' });
     }
     if (ring === undefined) return;
     const views = this.members;
     // If the bus may have stalled, probe every node: a reply from any of them shows that it has not.
     const isInDoubt = views.some((view) => view.isInDoubt);
-    for (const view of views) if (isInDoubt || view.isHeartbeatDue(step.nowMs)) this.sendHeartbeat(view);
+    for (const view of views) if (isInDoubt || view.isHeartbeatDue(cycle.nowMs)) this.sendHeartbeat(view);
     this.settle();
   }
 
   /** Call on each tick, with the nodes that owe a reply and have been quiet for unusually long. */
   detectHangs(quiet: ReadonlySet<string>): void {
-    const { nowMs } = this.step;
+    const { nowMs } = this.cycle;
     if (!this.hangs.tick(this.members, quiet, nowMs) || !this.isConnected) return;
     for (const view of this.members) if (view.heartbeatSentMs < nowMs) this.sendHeartbeat(view);
   }
@@ -209,13 +209,16 @@ export class ClusterState {
   }
 
   private sendHeartbeat(view: NodeView): void {
-    const { step } = this;
+    const { cycle } = this;
     const { name } = view;
-    view.heartbeatSentMs = step.nowMs;
-    view.absence.onRequest(step.nowMs);
+    view.heartbeatSentMs = cycle.nowMs;
+    view.absence.onRequest(cycle.nowMs);
     // A node gets reads only after it has acknowledged a heartbeat, so it knows the allowance by then.
-    step.send({ role: 'storage', name }, { kind: 'allowance', readId: undefined, bytes: this.smallBytesMax });
-    step.send({ role: 'storage', name }, coordinatorHeartbeat(Math.floor(step.nowMs)));
+    cycle.send(
+      { role: 'storage', name },
+      { kind: 'allowance', readId: undefined, bytes: this.smallBytesMax },
+    );
+    cycle.send({ role: 'storage', name }, coordinatorHeartbeat(Math.floor(cycle.nowMs)));
   }
 
   private settle(): void {
@@ -224,16 +227,16 @@ export class ClusterState {
     const reached = members.filter(
       ({ name }) => this.isUsable(name) && this.node(name).heardMs >= this.connectedMs,
     );
-    this.settling.observe(reached.length, members.length, replicas, this.step.nowMs);
+    this.settling.observe(reached.length, members.length, replicas, this.cycle.nowMs);
   }
 
   onHeartbeatAck(from: FrameHeader, view: NodeView, message: MessageOf<'heartbeatAck'>): void {
-    const { ring: current, step } = this;
-    if (message.sentMs > step.nowMs) return;
+    const { ring: current, cycle } = this;
+    if (message.sentMs > cycle.nowMs) return;
     // A node that was disconnected is not ready until it has heard from a peer.
-    if (!message.ready && view.isUsable(step.nowMs)) view.absence.onLeft(from.boot, step.nowMs);
+    if (!message.ready && view.isUsable(cycle.nowMs)) view.absence.onLeft(from.boot, cycle.nowMs);
     view.status.reportEpoch = from.epoch;
-    if (view.recordHeartbeatAck(message, step.nowMs)) step.log('alarm', 'clock_jump', { node: from.name });
+    if (view.recordHeartbeatAck(message, cycle.nowMs)) cycle.log('alarm', 'clock_jump', { node: from.name });
     if (message.ready) {
       view.absence.onUsable(from.boot);
       this.onAnswer(view);
@@ -242,12 +245,12 @@ export class ClusterState {
     if (from.topology === current?.digest) {
       // A node reports ready only if its topology names its disk.
       if (message.ready)
-        this.sightings.record(from.name, current.topology.generation, current.digest, step.nowMs);
+        this.sightings.record(from.name, current.topology.generation, current.digest, cycle.nowMs);
     } else if (
       from.epoch > 0 &&
-      this.sightings.generationOf(from.name, from.topology, step.nowMs - TOPOLOGY_REFETCH_MS) === undefined
+      this.sightings.generationOf(from.name, from.topology, cycle.nowMs - TOPOLOGY_REFETCH_MS) === undefined
     ) {
-      step.send(addressOf(from), { kind: 'topologyRequest' });
+      cycle.send(addressOf(from), { kind: 'topologyRequest' });
     }
   }
 
@@ -255,14 +258,14 @@ export class ClusterState {
 
   sendTopology(to: FrameHeader): void {
     if (this.ring !== undefined)
-      this.step.send(addressOf(to), { kind: 'topologyResponse', document: this.ring.bytes });
+      this.cycle.send(addressOf(to), { kind: 'topologyResponse', document: this.ring.bytes });
   }
 
   /** Handles a topology from a storage node, and returns true if the coordinator adopted it. */
   onTopologyResponse(from: FrameHeader, document: Uint8Array): boolean {
     const topology = decodeTopology(document);
     if (topology.cluster !== this.cluster) return false;
-    this.sightings.record(from.name, topology.generation, from.topology, this.step.nowMs);
+    this.sightings.record(from.name, topology.generation, from.topology, this.cycle.nowMs);
     const before = this.ring;
     if (before !== undefined && !this.shouldAdopt(before.topology, topology)) return false;
     this.adopt(new Ring(topology, this.clusterKey), before);
@@ -270,22 +273,22 @@ export class ClusterState {
   }
 
   private adopt(ring: Ring, before: Ring | undefined): void {
-    const { step } = this;
+    const { cycle } = this;
     const { epoch, generation, members } = ring.topology;
     if (before !== undefined && before.topology.generation !== generation)
-      step.log('alarm', 'topology_replaced', { epoch });
+      cycle.log('alarm', 'topology_replaced', { epoch });
     for (const { name, disk } of members) {
       const isNew = before !== undefined && before.member(name)?.disk !== disk;
-      this.node(name).absence.joinedMs = isNew ? step.nowMs : undefined;
+      this.node(name).absence.joinedMs = isNew ? cycle.nowMs : undefined;
     }
-    this.adoptedMs = step.nowMs;
+    this.adoptedMs = cycle.nowMs;
     this.ring = ring;
     this.lists = new PreferenceLists(ring);
     this.spansZones = members.some(({ zone }) => zone !== members[0]?.zone);
     for (const { name, zone } of members)
       this.node(name).otherZone = this.zone === undefined || zone === this.zone ? undefined : zone;
-    step.effects.push({ kind: 'epoch', epoch, topology: ring.digest });
-    step.log('info', 'topology_adopted', { epoch, members: members.length });
+    cycle.effects.push({ kind: 'epoch', epoch, topology: ring.digest });
+    cycle.log('info', 'topology_adopted', { epoch, members: members.length });
     for (const name of this.nodes.keys()) if (ring.member(name) === undefined) this.nodes.delete(name);
   }
 
@@ -300,7 +303,7 @@ export class ClusterState {
    */
   private shouldAdopt(current: Topology, other: Topology): boolean {
     if (other.generation === current.generation) return other.epoch > current.epoch;
-    return this.sightings.isOutnumbered(current, other, this.step.nowMs - RECENT_MS);
+    return this.sightings.isOutnumbered(current, other, this.cycle.nowMs - RECENT_MS);
   }
 
   /**
@@ -308,7 +311,7 @@ export class ClusterState {
    * that the coordinator does not know.
    */
   private isAbandoned({ topology }: Ring): boolean {
-    const sinceMs = this.step.nowMs - RECENT_MS;
+    const sinceMs = this.cycle.nowMs - RECENT_MS;
     return (
       this.broadcastMs < sinceMs && this.adoptedMs < sinceMs && !this.sightings.isAlive(topology, sinceMs)
     );

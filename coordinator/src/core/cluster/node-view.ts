@@ -107,10 +107,10 @@ export class NodeView {
     return joinedMs !== undefined && nowMs - joinedMs <= JOIN_MS && !this.isUsable(nowMs);
   }
 
-  /** Whether a request with this patience has waited long enough for the node (rule 44). */
-  isDown(patienceMs: number, nowMs: number, inStall: InStall): boolean {
+  /** Whether the node has been absent for so long that a request goes on without it (rule 44). */
+  isDown(downAfterMs: number, nowMs: number, inStall: InStall): boolean {
     if (inStall === 'wait' && this.bus.isStalled(nowMs)) return false;
-    return nowMs - this.absence.sinceMs >= patienceMs;
+    return nowMs - this.absence.sinceMs >= downAfterMs;
   }
 
   /** Whether the node is usable, and has been heard from after this time. */
@@ -252,7 +252,7 @@ export class NodeView {
 export type SkipReason = 'missing' | 'silent' | 'not_ready' | 'read_only';
 
 /**
- * What a request does whose patience ends while no node answers. It must `wait` if its client could not tell that it
+ * What a request does whose down-after time ends while no node answers. It must `wait` if its client could not tell that it
  * went on without the owners.
  */
 export type InStall = 'wait' | 'give_up';

@@ -1,4 +1,4 @@
-import type { Step } from '../step.ts';
+import type { Cycle } from '../cycle.ts';
 import { callback, caught, type Failed, type Flow } from './flow.ts';
 
 /** A part of a watch or a lock that has work to do when something has happened to it. */
@@ -12,14 +12,14 @@ export interface Task {
  * and a stream gets all that one event brings in one batch.
  */
 export class Scheduler {
-  private readonly step: Step;
+  private readonly cycle: Cycle;
   private readonly due: (() => void)[] = [];
   private readonly dueTasks = new Set<Task>();
   private readonly timers = new Map<number, () => void>();
   private lastTimer = 0;
 
-  constructor(step: Step) {
-    this.step = step;
+  constructor(cycle: Cycle) {
+    this.cycle = cycle;
   }
 
   /** The coordinator calls this at the end of every event. */
@@ -69,7 +69,7 @@ export class Scheduler {
   /** Waits for a flow until `atMs`, and then fails with what `late` returns. The flow itself runs on. */
   until<T>(atMs: number, flow: Flow<T>, late: () => Failed): Flow<T> {
     return callback<T>((done) => {
-      const timer = this.setTimer(atMs - this.step.nowMs, () => done(late()));
+      const timer = this.setTimer(atMs - this.cycle.nowMs, () => done(late()));
       this.start(flow, (result) => {
         if (this.timers.delete(timer)) done(result);
       });
@@ -89,7 +89,7 @@ export class Scheduler {
   private setTimer(afterMs: number, fire: () => void): number {
     const id = ++this.lastTimer;
     this.timers.set(id, fire);
-    this.step.wake(Math.max(0, afterMs), { kind: 'flow', id });
+    this.cycle.wake(Math.max(0, afterMs), { kind: 'flow', id });
     return id;
   }
 }

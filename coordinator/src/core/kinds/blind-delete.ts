@@ -1,5 +1,5 @@
 import { knowsWrite } from '@circlet/shared/causality/key-state.ts';
-import type { IntentOf } from '../client.ts';
+import type { WriteOfKind } from '../client.ts';
 import type { ClientResponse } from '../responses.ts';
 import type { Flow } from '../flow/flow.ts';
 import { checkCondition, finishRetry } from '../request/precondition.ts';
@@ -7,7 +7,7 @@ import { fromOwners } from '../request/quorum.ts';
 import type { WriteRun } from '../request/run.ts';
 
 /** A delete without a context, which replaces what it reads. */
-export function* blindDelete(run: WriteRun, { condition }: IntentOf<'blindDelete'>): Flow<ClientResponse> {
+export function* blindDelete(run: WriteRun, { condition }: WriteOfKind<'blindDelete'>): Flow<ClientResponse> {
   const { quorum, write } = run.request;
   // With fewer than R owners, the delete could be acknowledged and leave the value in place.
   const read = yield* run.read(fromOwners(quorum));

@@ -1,5 +1,5 @@
 import type { Context } from '@circlet/shared/causality/context.ts';
-import type { Condition, Intent, Replace } from '../client.ts';
+import type { Condition, WriteKind, Replace } from '../client.ts';
 
 /** What the client and its bucket ask of a write. */
 export interface WriteTerms {
@@ -13,10 +13,10 @@ export interface WriteTerms {
   readonly mayOverwrite: boolean;
 }
 
-const PLAIN: Intent = { kind: 'plain' };
+const PLAIN: WriteKind = { kind: 'plain' };
 
 /** Decides which kind a write is. */
-export function classify(terms: WriteTerms): Intent {
+export function classify(terms: WriteTerms): WriteKind {
   const { isDelete, context, condition, replace } = terms;
   if (isDelete && context === undefined) return { kind: 'blindDelete', condition };
   // A conditional put without a context replaces all that it reads, so it has nothing left to beat.

@@ -1,5 +1,5 @@
 import { knowsWrite } from '@circlet/shared/causality/key-state.ts';
-import type { IntentOf } from '../client.ts';
+import type { WriteOfKind } from '../client.ts';
 import type { ClientResponse } from '../responses.ts';
 import type { Flow } from '../flow/flow.ts';
 import { checkCondition, finishRetry } from '../request/precondition.ts';
@@ -8,7 +8,7 @@ import { atLeastFor, withKeptTtl } from './keep-ttl.ts';
 import { lwwOverwrite } from './lww.ts';
 
 /** A write with `If-Match` or `If-None-Match` (rule 17). */
-export function* conditional(run: WriteRun, { condition }: IntentOf<'conditional'>): Flow<ClientResponse> {
+export function* conditional(run: WriteRun, { condition }: WriteOfKind<'conditional'>): Flow<ClientResponse> {
   const { quorum, context } = run.request;
   const read = yield* run.read(quorum, atLeastFor(run.request));
   const write = withKeptTtl(run, run.request.write, read);

@@ -27,23 +27,23 @@ export function* flowOf(env: RunEnv, request: WriteRequest | TouchRequest): Flow
 
 /** The kinds that may find an earlier attempt, and copy it, must heed reap rounds. */
 function write(run: WriteRun): Flow<ClientResponse> {
-  const { intent } = run.request;
-  switch (intent.kind) {
+  const { writeKind } = run.request;
+  switch (writeKind.kind) {
     case 'plain':
       return run.write(run.request.write, run.request.context ?? emptyContext);
     case 'keepTtl':
       return keepTtl(run);
     case 'conditional':
-      return run.acrossReapRounds(() => conditional(run, intent));
+      return run.acrossReapRounds(() => conditional(run, writeKind));
     case 'blindDelete':
-      return run.acrossReapRounds(() => blindDelete(run, intent));
+      return run.acrossReapRounds(() => blindDelete(run, writeKind));
     case 'replace':
-      return run.acrossReapRounds(() => replace(run, intent));
+      return run.acrossReapRounds(() => replace(run, writeKind));
     case 'lww':
-      return run.acrossReapRounds(() => lww(run, intent));
+      return run.acrossReapRounds(() => lww(run, writeKind));
     case 'lwwOverwrite':
-      return lwwOverwrite(run, run.request.write, intent.isRequested);
+      return lwwOverwrite(run, run.request.write, writeKind.isRequested);
     default:
-      return unreachable(intent);
+      return unreachable(writeKind);
   }
 }

@@ -1,6 +1,6 @@
 import { emptyContext } from '@circlet/shared/causality/context.ts';
 import { findWrite, knowsWrite } from '@circlet/shared/causality/key-state.ts';
-import type { IntentOf, NewWrite, Quorum, ReadResult } from '../client.ts';
+import type { WriteOfKind, NewWrite, Quorum, ReadResult } from '../client.ts';
 import type { ClientResponse } from '../responses.ts';
 import { caught, Failed, type Flow } from '../flow/flow.ts';
 import { contextOfLosers, lastWritten, laterThan, touchOfSpared } from '../request/last-write.ts';
@@ -23,7 +23,7 @@ const SIBLING_LIMIT_ATTEMPTS_MAX = 8;
  * A write to an `lww` bucket. It reads the key first, so that it wins over every sibling that it finds. Against those of
  * owners that are down, its clock decides.
  */
-export function* lww(run: WriteRun, { condition }: IntentOf<'lww'>): Flow<ClientResponse> {
+export function* lww(run: WriteRun, { condition }: WriteOfKind<'lww'>): Flow<ClientResponse> {
   const { quorum, context: own = emptyContext } = run.request;
   const read = yield* readToOverwrite(run, beforeOverwrite(quorum, run.env.replicas()), condition);
   const write = withKeptTtl(run, run.request.write, read);

@@ -1,5 +1,5 @@
 import { usedMarker } from '@circlet/shared/causality/used-ids.ts';
-import type { IntentOf, Quorum } from '../client.ts';
+import type { WriteOfKind, Quorum } from '../client.ts';
 import type { ClientResponse } from '../responses.ts';
 import { Failed, type Flow } from '../flow/flow.ts';
 import { checkCondition } from '../request/precondition.ts';
@@ -10,15 +10,15 @@ import { lwwOverwrite } from './lww.ts';
 import { readToOverwrite } from './read-to-overwrite.ts';
 
 /** A put with `replace=1`, which writes over whatever it reads (rule 43). */
-export function* replace(run: WriteRun, intent: IntentOf<'replace'>): Flow<ClientResponse> {
-  const { condition, isRetry } = intent;
+export function* replace(run: WriteRun, writeKind: WriteOfKind<'replace'>): Flow<ClientResponse> {
+  const { condition, isRetry } = writeKind;
   const { quorum, write } = run.request;
   const read = yield* condition === undefined || isRetry
     ? readToOverwrite(run, quorumOf(run, isRetry), condition)
     : run.read(quorum);
-  const marker = intent.marker && {
-    ...intent.marker,
-    writeId: sharedId(run, intent.marker.writeId, read),
+  const marker = writeKind.marker && {
+    ...writeKind.marker,
+    writeId: sharedId(run, writeKind.marker.writeId, read),
   };
   // Without an epoch, even a fallback may lead with a truncated context, and no lead takes the marker for pruned.
   const context = { ...read.context, epoch: undefined, marker };

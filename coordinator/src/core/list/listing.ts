@@ -4,7 +4,7 @@ import { ListOrder } from '@circlet/shared/protocol/coordinator-node/list-order.
 import { isGone, type ListedName } from '@circlet/shared/protocol/coordinator-node/listing.ts';
 import type { OperationEnv, Operation, OutgoingRequest, Reply, RequestFailure } from '../rpc/operation.ts';
 import { OwnerWait } from '../rpc/owner-wait.ts';
-import { countFor, patienceOf } from '../request/quorum.ts';
+import { countFor, downAfterOf } from '../request/quorum.ts';
 import { coverWith } from './cover.ts';
 import { hedgeDelayMs } from './hedge-delay.ts';
 import type { ListRequest, ListResponse, ListedKey } from './page.ts';
@@ -82,7 +82,7 @@ export class ListOperation implements Operation {
     this.id = id;
     this.request = request;
     this.deadlineMs = deadlineMs;
-    this.wait = new OwnerWait(this, deadlineMs, patienceOf(request));
+    this.wait = new OwnerWait(this, deadlineMs, downAfterOf(request));
     this.events = events;
     this.order = new ListOrder(request);
     this.nextKey = this.order.first;

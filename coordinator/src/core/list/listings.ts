@@ -1,7 +1,7 @@
 import type { ClusterState } from '../cluster/cluster-state.ts';
-import { patienceOf } from '../request/quorum.ts';
+import { downAfterOf } from '../request/quorum.ts';
 import type { Operations } from '../rpc/operations.ts';
-import type { Step } from '../step.ts';
+import type { Cycle } from '../cycle.ts';
 import { ListOperation } from './listing.ts';
 import type { ListRequest, ListResponse } from './page.ts';
 
@@ -32,7 +32,7 @@ interface Lane {
  * stalls gives its turn to the next. A request that has waited for half of its timeout is refused.
  */
 export class Listings {
-  private readonly step: Step;
+  private readonly cycle: Cycle;
   private readonly clusterState: Pick<ClusterState, 'takesRequests'>;
   private readonly operations: Pick<Operations, 'begin' | 'recordIn'>;
   private readonly small: Lane = { waiting: [], turns: 0, keys: 0 };
@@ -40,20 +40,20 @@ export class Listings {
   private running = 0;
 
   constructor(
-    step: Step,
+    cycle: Cycle,
     clusterState: Pick<ClusterState, 'takesRequests'>,
     operations: Pick<Operations, 'begin' | 'recordIn'>,
   ) {
-    this.step = step;
+    this.cycle = cycle;
     this.clusterState = clusterState;
     this.operations = operations;
   }
 
   begin(request: ListRequest): void {
     const { waiting } = request.limit <= SMALL_PAGE_KEYS ? this.small : this.large;
-    if (!this.clusterState.takesRequests(patienceOf(request))) this.refuse(request, 'not_ready');
+    if (!this.clusterState.takesRequests(downAfterOf(request))) this.refuse(request, 'not_ready');
     else if (waiting.length >= WAITING_MAX) this.refuse(request, 'overloaded');
-    else waiting.push({ request, deadlineMs: this.step.nowMs + request.timeoutMs });
+    else waiting.push({ request, deadlineMs: this.cycle.nowMs + request.timeoutMs });
   }
 
   /** Starts the listings for which there is room. Call it after each event. */
@@ -64,7 +64,7 @@ export class Listings {
 
   tick(): void {
     const isLate = ({ request, deadlineMs }: Waiting) =>
-      this.step.nowMs >= deadlineMs - request.timeoutMs / 2;
+      this.cycle.nowMs >= deadlineMs - request.timeoutMs / 2;
     for (const lane of [this.small, this.large]) {
       for (const { request } of lane.waiting.filter(isLate)) this.refuse(request, 'overloaded');
       lane.waiting = lane.waiting.filter((each) => !isLate(each));
@@ -80,7 +80,7 @@ export class Listings {
   }
 
   private start(lane: Lane, { request, deadlineMs }: Waiting): void {
-    const { step, operations } = this;
+    const { cycle, operations } = this;
     this.running++;
     lane.turns++;
     lane.keys += request.limit;
@@ -93,16 +93,16 @@ export class Listings {
       endTurn();
       this.running--;
       lane.keys -= request.limit;
-      step.respond(request.id, response);
+      cycle.respond(request.id, response);
     };
     operations.begin(
-      new ListOperation(step.nextId(), request, deadlineMs, { onStalled: endTurn, onDone }),
+      new ListOperation(cycle.nextId(), request, deadlineMs, { onStalled: endTurn, onDone }),
       undefined,
       operations.recordIn(request.traceBuffer),
     );
   }
 
   private refuse({ id }: ListRequest, why: 'not_ready' | 'overloaded'): void {
-    this.step.respond(id, { kind: 'noResponse', why });
+    this.cycle.respond(id, { kind: 'noResponse', why });
   }
 }

@@ -16,7 +16,7 @@ export interface ListRequest extends ListRange {
   readonly atMs: number;
   readonly timeoutMs: number;
   /** Set if the listing is a part of a request with a longer timeout (rule 44). */
-  readonly patienceMs?: number | undefined;
+  readonly downAfterMs?: number | undefined;
   readonly traceBuffer?: TraceBuffer | undefined;
 }
 

@@ -100,7 +100,7 @@ export class Lock {
 
   /** In milliseconds since 1970. */
   get atMs(): number {
-    return timeOf(must(this.latest, 'a lock begins with a request'), this.env.step.nowMs);
+    return timeOf(must(this.latest, 'a lock begins with a request'), this.env.cycle.nowMs);
   }
 
   waitsElsewhere(contender: string): boolean {
@@ -116,7 +116,7 @@ export class Lock {
   }
 
   private arrive<Action extends LockAction>(origin: Origin, action: Action, atMs: number): Pending<Action> {
-    const pending = { origin, action, atMs, arrivedMs: this.env.step.nowMs, begunBefore: this.begun };
+    const pending = { origin, action, atMs, arrivedMs: this.env.cycle.nowMs, begunBefore: this.begun };
     this.latest = pending;
     this.env.scheduler.wake(this);
     return pending;
@@ -141,17 +141,17 @@ export class Lock {
   }
 
   tick(): void {
-    const { step, scheduler } = this.env;
-    this.waiters.forgetDeparted(step.nowMs);
+    const { cycle, scheduler } = this.env;
+    this.waiters.forgetDeparted(cycle.nowMs);
     // Timers cannot be cancelled, so one is set only after the last tick before a wait ends.
     for (const waiter of this.waiters.all) {
-      const leftMs = endOf(waiter) - step.nowMs;
+      const leftMs = endOf(waiter) - cycle.nowMs;
       if (leftMs <= HEARTBEAT_RETRY_MS)
-        step.wake(Math.max(0, leftMs), { kind: 'lock', key: this.name, request: waiter.id });
+        cycle.wake(Math.max(0, leftMs), { kind: 'lock', key: this.name, request: waiter.id });
     }
     // At a free key, the waiters ahead may leave at any moment.
     const ageMsMax = this.key.kind === 'free' ? RECENT_MS : REFRESH_MS;
-    if (this.waiters.queued.size > 0) this.queue.ensureView(step.nowMs - ageMsMax);
+    if (this.waiters.queued.size > 0) this.queue.ensureView(cycle.nowMs - ageMsMax);
     scheduler.wake(this);
   }
 
@@ -271,7 +271,7 @@ export class Lock {
   /** A lock is free although contenders wait if its owner has died, or has left it to a waiter of 0.1.0. */
   private dueAtFreeKey({ sinceMs }: Free): string | undefined {
     const { queue, waiters, lastOwner } = this;
-    const { nowMs } = this.env.step;
+    const { nowMs } = this.env.cycle;
     if (!queue.ensureView(sinceMs)) return undefined;
     if (lastOwner && !waiters.has(lastOwner.contender) && !this.clearForReserved(lastOwner, sinceMs))
       return undefined;
@@ -312,7 +312,7 @@ export class Lock {
     // This waiter would rely on an offer for its whole lease, and block the lock for as long if it is dead.
     const yieldTo = (): void => {
       if (release !== undefined) this.ownerRequests.delete(release);
-      this.yielding = { to: next, untilMs: this.env.step.nowMs + TURN_MS, release };
+      this.yielding = { to: next, untilMs: this.env.cycle.nowMs + TURN_MS, release };
     };
     return { action: freeing(key), serves, onWritten: yieldTo };
   }
@@ -338,7 +338,7 @@ export class Lock {
 
   /** Without a queue, this coordinator's own waiters take turns, and once a second leave the lock to those of others. */
   private nextWithoutQueue({ contender: owner }: Held): string | undefined {
-    const { nowMs } = this.env.step;
+    const { nowMs } = this.env.cycle;
     if (nowMs - this.leftToOthersMs < TURN_MS) return [...this.waiters.queued].find((each) => each !== owner);
     if (!this.queue.isAvailable) this.leftToOthersMs = nowMs;
     return undefined;
@@ -349,7 +349,7 @@ export class Lock {
     const { yielding, key } = this;
     if (yielding === undefined) return;
     const isTaken = key.kind !== 'free' && key.kind !== 'unknown';
-    if (!isTaken && this.env.step.nowMs < yielding.untilMs) return;
+    if (!isTaken && this.env.cycle.nowMs < yielding.untilMs) return;
     if (!isTaken) this.queue.serve(yielding.to);
     this.yielding = undefined;
     this.respond(yielding.release, { kind: 'ended' });
@@ -364,7 +364,7 @@ export class Lock {
     const { waiters } = this;
     const requests = waiters.of(contender);
     const { ttlSeconds: wholeSeconds, value: text } = must(requests[0], 'a grant has a request').action;
-    const beganMs = this.env.step.nowMs;
+    const beganMs = this.env.cycle.nowMs;
     const isExtension = over?.holder === holder;
     const isFirst = !isExtension || over.kind === 'offered';
     const first = text === undefined ? undefined : { text, sequence: 0 };
@@ -379,7 +379,7 @@ export class Lock {
       const token = isExtension ? over.token : `${revision}`;
       const present = requests.filter(({ id }) => waiters.find(id) !== undefined);
       const undo = isFirst && waiters.of(contender).length <= 1 ? etag : undefined;
-      const isLate = this.env.step.nowMs - beganMs >= ttlSeconds * 1_000;
+      const isLate = this.env.cycle.nowMs - beganMs >= ttlSeconds * 1_000;
       for (const waiter of present)
         waiters.end(
           waiter,
@@ -407,7 +407,7 @@ export class Lock {
   ): Operation {
     const { holder, token } = key;
     const value = laterValue(key.value, sent);
-    const beganMs = this.env.step.nowMs;
+    const beganMs = this.env.cycle.nowMs;
     const onWritten = (): void =>
       this.respond(
         request,
@@ -424,12 +424,12 @@ export class Lock {
 
   private run(operation: Operation): void {
     assert(this.running === undefined, 'a lock runs one operation on its key at a time');
-    const { step } = this.env;
+    const { cycle } = this.env;
     const { action, serves } = operation;
     this.running = operation;
     this.begun++;
     // A lease must not begin earlier than any of its requests is told.
-    const atMs = Math.max(this.atMs, ...serves.map((request) => timeOf(request, step.nowMs)));
+    const atMs = Math.max(this.atMs, ...serves.map((request) => timeOf(request, cycle.nowMs)));
     const origin = serves[0]?.origin ?? 'internal';
     const request = { origin, key: this.name, action, atMs, timeoutMs: TIMEOUT_MS_DEFAULT };
     this.env.run(request, (outcome) => this.onOutcome(operation, outcome));
@@ -444,7 +444,7 @@ export class Lock {
       this.failRequests(result.failure, operation);
       return;
     }
-    const { nowMs } = this.env.step;
+    const { nowMs } = this.env.cycle;
     this.adopt(
       after.value ? phaseOf(after.value, nowMs) : { kind: 'free', revision: after.revision, sinceMs: nowMs },
     );
@@ -477,7 +477,7 @@ export class Lock {
     if (report === 'outdated') {
       this.key = { kind: 'unknown' };
     } else if (report.kind === 'found') {
-      if (report.revision > key.revision) this.adopt(phaseOf(report, this.env.step.nowMs));
+      if (report.revision > key.revision) this.adopt(phaseOf(report, this.env.cycle.nowMs));
     } else if (
       report.kind === 'absent' &&
       key.kind !== 'free' &&
@@ -495,7 +495,7 @@ export class Lock {
     if (!isHeld(seen)) return;
     // The release of an owner that is out of turn writes the queue, which brings a view anyway.
     if (this.lastOwner && isOutOfTurn(this.lastOwner.holder) && !isOutOfTurn(seen.holder))
-      this.outOfTurnUntilMs = this.env.step.nowMs;
+      this.outOfTurnUntilMs = this.env.cycle.nowMs;
     this.lastOwner = seen;
   }
 

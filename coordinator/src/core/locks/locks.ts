@@ -9,7 +9,7 @@ import { scopeOf } from '../atomic/scope.ts';
 import { Failed } from '../flow/flow.ts';
 import type { Scheduler } from '../flow/scheduler.ts';
 import type { ActiveRequests } from '../request/active-requests.ts';
-import type { Step } from '../step.ts';
+import type { Cycle } from '../cycle.ts';
 import type { Watches } from '../watch/watches.ts';
 import type { LockCancellation, LockRequest } from './contract.ts';
 import type { AtomicOutcome, LockEnv } from './env.ts';
@@ -23,7 +23,7 @@ export class Locks {
   private readonly locks = new Map<string, Lock>();
 
   constructor(
-    step: Step,
+    cycle: Cycle,
     scheduler: Scheduler,
     requests: ActiveRequests,
     atomicKeys: AtomicKeys,
@@ -32,12 +32,12 @@ export class Locks {
   ) {
     this.requests = requests;
     this.env = {
-      step,
+      cycle,
       scheduler,
       run: (operation, done) => {
         const { origin, action } = operation;
         scheduler.start(
-          atomicKeys.run(scopeOf(origin, operation, step.nowMs), operation.key, action),
+          atomicKeys.run(scopeOf(origin, operation, cycle.nowMs), operation.key, action),
           (ended) => {
             // The request may have its response already, and must leave no report behind.
             if (origin !== 'internal') requests.close(origin.id);
@@ -49,9 +49,9 @@ export class Locks {
       respond: (origin, response) => {
         if (origin === 'internal') return;
         requests.close(origin.id);
-        step.respond(origin.id, response);
+        cycle.respond(origin.id, response);
       },
-      unique: () => hexOf(siphash(key, fromLatin1(`${step.now.wallMs} ${step.nowMs} ${step.nextId()}`))),
+      unique: () => hexOf(siphash(key, fromLatin1(`${cycle.now.wallMs} ${cycle.nowMs} ${cycle.nextId()}`))),
     };
   }
 

@@ -182,7 +182,7 @@ export class Queue {
 
   advance(): void {
     const { phase } = this;
-    if (phase.kind === 'unavailable' && this.env.step.nowMs >= phase.untilMs) this.phase = { kind: 'idle' };
+    if (phase.kind === 'unavailable' && this.env.cycle.nowMs >= phase.untilMs) this.phase = { kind: 'idle' };
     if (this.phase.kind !== 'idle') return;
     // A write brings a view too.
     if (this.isTouchDue) this.run({ kind: 'touch', ...UNCONDITIONAL, ttlSeconds: TTL_SECONDS });
@@ -192,7 +192,7 @@ export class Queue {
 
   /** Every write rewrites the whole queue, so a longer one is written less often. Its waiters have time. */
   private pauses(): boolean {
-    const { step } = this.env;
+    const { cycle } = this.env;
     if (this.changes.size >= PATCH_OPERATIONS_MAX / 2) return false;
     const live = this.behind(undefined);
     // Another coordinator passes over a resumed place until it is written, so reservations count only while all wait here.
@@ -200,10 +200,10 @@ export class Queue {
     const waiting =
       live.length + (isBusyHere ? this.places.filter((place) => this.staysReserved(place)).length : 0);
     const dueMs = this.writtenMs + Math.min(PAUSE_MS_MAX, waiting * PAUSE_MS_PER_WAITER);
-    if (step.nowMs >= dueMs) return false;
-    if (this.wakeMs <= step.nowMs) {
+    if (cycle.nowMs >= dueMs) return false;
+    if (this.wakeMs <= cycle.nowMs) {
       this.wakeMs = dueMs;
-      step.wake(dueMs - step.nowMs, { kind: 'lock', key: this.lockKey, request: undefined });
+      cycle.wake(dueMs - cycle.nowMs, { kind: 'lock', key: this.lockKey, request: undefined });
     }
     return true;
   }
@@ -231,7 +231,7 @@ export class Queue {
         .slice(0, PATCH_OPERATIONS_MAX - operations.length)
         .map(unset),
     );
-    this.writtenMs = this.env.step.nowMs;
+    this.writtenMs = this.env.cycle.nowMs;
     const removed = new Set(operations.map(({ path }) => path[0]));
     const isEmptied =
       operations.every(({ op }) => op === 'unset') && places.every(({ id }) => removed.has(id));
@@ -243,7 +243,7 @@ export class Queue {
   private operationsFor(id: string, change: Change): readonly PatchOperation[] {
     const { atMs } = this.lock;
     if (change.kind === 'keep') {
-      const leftMs = Math.ceil(change.untilMs - this.env.step.nowMs);
+      const leftMs = Math.ceil(change.untilMs - this.env.cycle.nowMs);
       return [...(change.toEnd ? [unset(id)] : []), set(id, atMs + leftMs)];
     }
     if (change.kind === 'reserve') return [set(id, reservedUntil(change.untilAtMs))];
@@ -276,7 +276,7 @@ export class Queue {
   private run(action: AtomicAction, sent?: ReadonlyMap<string, Change>): void {
     const { env, key, lock } = this;
     if (key === undefined) return;
-    const beganMs = env.step.nowMs;
+    const beganMs = env.cycle.nowMs;
     this.phase = { kind: 'running' };
     env.run({ origin: 'internal', key, action, atMs: lock.atMs, timeoutMs: TIMEOUT_MS }, (outcome) => {
       this.adopt(outcome, action, beganMs, sent);
@@ -290,7 +290,7 @@ export class Queue {
     seenMs: number,
     sent?: ReadonlyMap<string, Change>,
   ): void {
-    const { nowMs } = this.env.step;
+    const { nowMs } = this.env.cycle;
     const value = after?.value;
     const places = value === undefined ? [] : placesIn(decodeBody(value.body).value);
     if (after === undefined || places === undefined) {

@@ -88,7 +88,7 @@ export class Waiters {
 
   /** Gives a request that has arrived a place, or refuses it if it does not wait. */
   enqueue(waiter: Waiter, holder: HolderView | undefined): void {
-    if (endOf(waiter) <= this.env.step.nowMs) {
+    if (endOf(waiter) <= this.env.cycle.nowMs) {
       const { contender, reserveMs } = waiter.action;
       this.end(waiter, { kind: 'held', by: holder }, 'timedOut');
       if (reserveMs !== undefined && !this.queued.has(contender)) this.queue.reserve(contender, reserveMs);
@@ -103,7 +103,7 @@ export class Waiters {
   end(waiter: Waiter, result: LockResult, parting: Parting): void {
     const { contender, isRepeatable } = waiter.action;
     assert(this.byId.delete(waiter.id), 'a request gets one response');
-    const queuedMs = this.arrived.delete(waiter) ? 0 : this.env.step.nowMs - waiter.arrivedMs;
+    const queuedMs = this.arrived.delete(waiter) ? 0 : this.env.cycle.nowMs - waiter.arrivedMs;
     this.env.respond(waiter.origin, { kind: 'lock', result, queuedMs });
     const twins = this.byContender.get(contender);
     twins?.delete(waiter);
@@ -125,12 +125,12 @@ export class Waiters {
     const isOwn = this.has(contender) || this.hasDeparted(contender);
     this.dismiss(contender);
     this.depart(contender);
-    this.queue.change(contender, { kind: 'withdraw', isOwn, sinceMs: this.env.step.nowMs });
+    this.queue.change(contender, { kind: 'withdraw', isOwn, sinceMs: this.env.cycle.nowMs });
   }
 
   /** Passes on an offer that this contender gets within the next second. */
   depart(contender: string): void {
-    this.departed.set(contender, this.env.step.nowMs + DEPARTED_MS);
+    this.departed.set(contender, this.env.cycle.nowMs + DEPARTED_MS);
   }
 
   /** Forgets those that departed until this time, which is in the future to forget all. */
@@ -149,7 +149,7 @@ export class Waiters {
       if (queue.isChanging(contender) || (isHeld && contender === owner?.contender)) continue;
       const at = positions.get(contender);
       const place = queue.places[at ?? -1];
-      const wholeMs = this.placeEndOf(contender) - env.step.nowMs;
+      const wholeMs = this.placeEndOf(contender) - env.cycle.nowMs;
       // It is renewed once a third of its longest life has passed.
       const neededMs = Math.min(wholeMs, (2 * this.placeMsOf(contender)) / 3) - SLACK_MS;
       if (at === undefined || place === undefined) this.keep(contender, false);
@@ -178,7 +178,7 @@ export class Waiters {
       const { isRepeatable, waitMs } = waiter.action;
       return endOf(waiter) + (isRepeatable && waitMs >= LONG_WAIT_MS ? REPEAT_MS : 0);
     });
-    return Math.min(Math.max(...ends), this.env.step.nowMs + this.placeMsOf(contender));
+    return Math.min(Math.max(...ends), this.env.cycle.nowMs + this.placeMsOf(contender));
   }
 }
 

@@ -17,7 +17,7 @@ import { dotOf, FALLBACKS, OWNERS, ScriptedEnv, sibling } from '../../../testing
 const ALL = [...OWNERS, ...FALLBACKS];
 const TIMEOUT_MS = 4_000;
 const NODE_TIMEOUT_MS = 1_000;
-const PATIENCE_MS = 3_600;
+const DOWN_AFTER_MS = 3_600;
 
 /** Returns a read whose requests to all five nodes have timed out. */
 function allTimedOut(quorum: Partial<Quorum> = {}, atLeast?: Context): ScriptedRead {
@@ -50,7 +50,7 @@ describe('reads with slow replicas', () => {
     env.replyToRead(operation, 'e', X);
     expect(answers(read)).toEqual([]);
     env.replyToRead(operation, 'c', X);
-    env.advance(operation, PATIENCE_MS - env.nowMs);
+    env.advance(operation, DOWN_AFTER_MS - env.nowMs);
     expect(answers(read)).toEqual(['X']);
   });
 
@@ -213,7 +213,7 @@ describe('a default read to which one owner has replied', () => {
       env.refuse(operation, node, 'read', 'unreachable');
     }
     for (const node of FALLBACKS) env.replyToRead(operation, node, undefined);
-    env.advance(operation, PATIENCE_MS - 1);
+    env.advance(operation, DOWN_AFTER_MS - 1);
     expect(answers(read)).toEqual([]);
     return read;
   }

@@ -2,7 +2,7 @@ import { assert } from '@circlet/shared/assert.ts';
 import type { KeyState } from '@circlet/shared/causality/key-state.ts';
 import { type Failure, overloaded } from '../client.ts';
 import type { InStall } from '../cluster/node-view.ts';
-import { patienceOf, type Shortfall } from '../request/quorum.ts';
+import { downAfterOf, type Shortfall } from '../request/quorum.ts';
 import type { Operation, OperationEnv, Reply, RequestFailure } from '../rpc/operation.ts';
 import { OwnerWait } from '../rpc/owner-wait.ts';
 import type { ReadOperationResult, ReadOptions } from './contract.ts';
@@ -45,7 +45,7 @@ export class ReadOperation implements Operation {
     this.options = options;
     this.queries = new Queries(this, options, this.replies);
     this.rules = new ReadRules(options, this.replies);
-    this.wait = new OwnerWait(this, options.deadlineMs, patienceOf(options.quorum));
+    this.wait = new OwnerWait(this, options.deadlineMs, downAfterOf(options.quorum));
   }
 
   // ---- the read, step by step ----

@@ -10,9 +10,9 @@ import { ReadOperation, type ReadOperationResult } from '../read/read.ts';
 import type { Operation } from '../rpc/operation.ts';
 import type { Operations } from '../rpc/operations.ts';
 import type { OperationReport, ResultCode, OperationSubject } from '../rpc/report.ts';
-import type { Step } from '../step.ts';
+import type { Cycle } from '../cycle.ts';
 import { type Origin, type RequestOrigin, tracedFor } from './origin.ts';
-import { majorityOfOwners, patienceOf } from './quorum.ts';
+import { majorityOfOwners, downAfterOf } from './quorum.ts';
 
 /** N until a topology is known. It appears only in the failure that says so. */
 const DEFAULT_REPLICAS = 3;
@@ -52,7 +52,7 @@ interface PendingRead {
 /** The requests in progress, for ordinary and atomic keys alike. It admits their operations, and collects their reports. */
 export class ActiveRequests {
   readonly transfers: Transfers;
-  private readonly step: Step;
+  private readonly cycle: Cycle;
   private readonly clusterState: ClusterState;
   private readonly operations: Operations;
   readonly admission: Admission;
@@ -60,13 +60,13 @@ export class ActiveRequests {
   /** The operation reports collected so far, by request id. */
   private readonly reports = new Map<number, readonly OperationReport[]>();
 
-  constructor(step: Step, clusterState: ClusterState, operations: Operations, limits: RequestLimits) {
-    this.step = step;
+  constructor(cycle: Cycle, clusterState: ClusterState, operations: Operations, limits: RequestLimits) {
+    this.cycle = cycle;
     this.clusterState = clusterState;
     this.operations = operations;
     this.admission = limits.admission;
     this.smallBytesMax = limits.smallBytesMax ?? SMALL_BYTES_MAX;
-    this.transfers = new Transfers(step, limits.admission);
+    this.transfers = new Transfers(cycle, limits.admission);
   }
 
   /**
@@ -80,7 +80,7 @@ export class ActiveRequests {
   ): Failure | undefined {
     const { admission } = this;
     const outcome = writeBytes === undefined ? undefined : ('none' as const);
-    if (!this.clusterState.takesRequests(patienceOf(quorum))) {
+    if (!this.clusterState.takesRequests(downAfterOf(quorum))) {
       const need = writeBytes === undefined ? quorum.r : quorum.w;
       const from = quorum.sloppy ? 'any' : 'owners';
       return { code: 'quorum_unavailable', need, got: 0, from, outcome };
@@ -116,7 +116,7 @@ export class ActiveRequests {
   }
 
   overloaded(outcome: Outcome | undefined): Failure {
-    this.step.log('debug', 'request_refused_overloaded');
+    this.cycle.log('debug', 'request_refused_overloaded');
     return overloaded(outcome);
   }
 
@@ -143,7 +143,7 @@ export class ActiveRequests {
     const start = (onFinish: (() => void) | undefined) => this.startRead(read, bytes, onFinish);
     const refuse = () => done?.(new Failed(this.overloaded(undefined)));
     const need = action.quorum.r;
-    if (this.step.nowMs >= deadlineMs)
+    if (this.cycle.nowMs >= deadlineMs)
       done?.(new Failed({ code: 'timeout', need, got: 0, from: 'any', outcome: undefined }));
     else if (this.isExempt(origin)) start(undefined);
     else this.transfers.enter({ bytes, deadlineMs, start, refuse }, 'read');
@@ -156,7 +156,7 @@ export class ActiveRequests {
     const subject = { does: 'read' as const, key, quorum };
     let isAnswered = done === undefined;
     const operation: ReadOperation = new ReadOperation({
-      id: this.step.nextId(),
+      id: this.cycle.nextId(),
       key,
       quorum,
       atMs,

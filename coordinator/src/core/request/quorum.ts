@@ -1,5 +1,5 @@
 import { majorityOf } from '@circlet/shared/ring/too-few-members.ts';
-import { patienceFor } from '../cluster/absence.ts';
+import { downAfterFor } from '../cluster/absence.ts';
 import type { Quorum, QuorumLevel, QuorumLevels } from '../client.ts';
 
 /** Whether a quorum is met. This file only counts; the read and write operations decide what to respond. */
@@ -76,13 +76,13 @@ export function beforeOverwrite(quorum: Quorum, replicas: number): Quorum {
 }
 
 /** Returns how long an owner must have been absent before the request goes on without it (rule 44). */
-export function patienceOf({ patienceMs, timeoutMs }: Pick<Quorum, 'patienceMs' | 'timeoutMs'>): number {
-  return patienceMs ?? patienceFor(timeoutMs);
+export function downAfterOf({ downAfterMs, timeoutMs }: Pick<Quorum, 'downAfterMs' | 'timeoutMs'>): number {
+  return downAfterMs ?? downAfterFor(timeoutMs);
 }
 
 /** Returns the quorum for a part of a request. It takes no owner for down sooner than the whole request would. */
 export function withTimeout(quorum: Quorum, timeoutMs: number): Quorum {
-  return { ...quorum, patienceMs: patienceOf(quorum), timeoutMs };
+  return { ...quorum, downAfterMs: downAfterOf(quorum), timeoutMs };
 }
 
 /** Returns how many of R or W must be owners until those are down: enough for reads and writes to overlap. */

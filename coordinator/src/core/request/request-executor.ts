@@ -6,7 +6,7 @@ import type { Scheduler } from '../flow/scheduler.ts';
 import { flowOf } from '../kinds/flow-of.ts';
 import type { ClientResponse } from '../responses.ts';
 import type { Operations } from '../rpc/operations.ts';
-import type { Step } from '../step.ts';
+import type { Cycle } from '../cycle.ts';
 import { WriteOperation, type Written } from '../write/write.ts';
 import type { ActiveRequests } from './active-requests.ts';
 import { isAllOnOwners } from './last-write.ts';
@@ -18,7 +18,7 @@ import { Interrupted, type Run, type RunEnv, type WriteAction } from './run.ts';
  * which read and write operations it takes.
  */
 export class RequestExecutor {
-  private readonly step: Step;
+  private readonly cycle: Cycle;
   private readonly clusterState: ClusterState;
   private readonly operations: Operations;
   private readonly requests: ActiveRequests;
@@ -26,13 +26,13 @@ export class RequestExecutor {
   private readonly env: RunEnv;
 
   constructor(
-    step: Step,
+    cycle: Cycle,
     scheduler: Scheduler,
     clusterState: ClusterState,
     operations: Operations,
     requests: ActiveRequests,
   ) {
-    this.step = step;
+    this.cycle = cycle;
     this.scheduler = scheduler;
     this.clusterState = clusterState;
     this.operations = operations;
@@ -41,7 +41,7 @@ export class RequestExecutor {
       read: ({ request }, action) => requests.read(request, request.key, action),
       write: (run, action) => callback<Written>((done) => this.write(run, action, done)),
       etagKey: operations.digestKey,
-      nowMs: () => step.nowMs,
+      nowMs: () => cycle.nowMs,
       replicas: () => operations.ring.topology.replicas,
       isAllOnOwners: () => isAllOnOwners(operations.ring.topology, (node) => clusterState.statusOf(node)),
     };
@@ -65,7 +65,7 @@ export class RequestExecutor {
   private get(request: GetRequest): Flow<ClientResponse> {
     const { key, quorum, atMs } = request;
     const atLeast = this.isForeign(request.atLeast) ? withoutEpoch(request.atLeast) : request.atLeast;
-    const deadlineMs = this.step.nowMs + quorum.timeoutMs;
+    const deadlineMs = this.cycle.nowMs + quorum.timeoutMs;
     return this.requests.read(request, key, { quorum, atMs, atLeast, deadlineMs });
   }
 
@@ -84,7 +84,7 @@ export class RequestExecutor {
     const { key } = request;
     const subject = { does: 'write' as const, key, quorum };
     const operation = new WriteOperation({
-      id: this.step.nextId(),
+      id: this.cycle.nextId(),
       key,
       quorum,
       write,
@@ -123,7 +123,7 @@ export class RequestExecutor {
 
   private respond({ id }: ClientRequest, response: ClientResponse): void {
     const reports = this.requests.close(id);
-    this.step.respond(id, reports === undefined ? response : { ...response, reports });
+    this.cycle.respond(id, reports === undefined ? response : { ...response, reports });
   }
 }
 

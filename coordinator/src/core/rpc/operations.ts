@@ -24,7 +24,7 @@ import { requestMessage } from './request-message.ts';
 import type { ClusterState } from '../cluster/cluster-state.ts';
 import type { NodeView } from '../cluster/node-view.ts';
 import type { BusView } from '../cluster/bus-view.ts';
-import type { Step } from '../step.ts';
+import type { Cycle } from '../cycle.ts';
 
 /** A request to a replica that has no reply yet. */
 interface OutstandingRequest extends SentRequest {
@@ -65,15 +65,15 @@ export class Operations implements OperationEnv {
   readonly siblingsMax: number;
   readonly hedges = new HedgeBudget();
   readonly largeKeys = new LargeKeys();
-  private readonly step: Step;
+  private readonly cycle: Cycle;
   private readonly clusterState: ClusterState;
   private readonly active = new InFlight<ActiveOperation>();
   private readonly outstanding = new InFlight<OutstandingRequest>();
   /** When the shared timer fires next. */
   private timerMs = Number.POSITIVE_INFINITY;
 
-  constructor(step: Step, clusterState: ClusterState, digestKey: SipKey, siblingsMax: number) {
-    this.step = step;
+  constructor(cycle: Cycle, clusterState: ClusterState, digestKey: SipKey, siblingsMax: number) {
+    this.cycle = cycle;
     this.clusterState = clusterState;
     this.digestKey = digestKey;
     this.siblingsMax = siblingsMax;
@@ -134,13 +134,13 @@ export class Operations implements OperationEnv {
 
   /** Emits a trace event if the operation is traced. */
   emit({ tracedFor }: Operation, event: TraceEvent): void {
-    if (tracedFor !== undefined) this.step.respond(tracedFor, { kind: 'step', ...event });
+    if (tracedFor !== undefined) this.cycle.respond(tracedFor, { kind: 'operationEvent', ...event });
   }
 
   // ---- OperationEnv ----
 
   get nowMs(): number {
-    return this.step.nowMs;
+    return this.cycle.nowMs;
   }
 
   get ring(): Ring {
@@ -192,7 +192,7 @@ export class Operations implements OperationEnv {
   }
 
   count(event: string): void {
-    this.step.log('debug', event);
+    this.cycle.log('debug', event);
   }
 
   // ---- requests and replies ----
@@ -204,7 +204,7 @@ export class Operations implements OperationEnv {
     request: OutgoingRequest,
     deadlineMs: number,
     kind: 'fresh' | 'retry',
-    id = this.step.nextId(),
+    id = this.cycle.nextId(),
     knownAs = id,
   ): number {
     const view = this.node(node);
@@ -238,10 +238,10 @@ export class Operations implements OperationEnv {
     if (operation.tracedFor !== undefined)
       this.emit(operation, { type: 'sent', operation: operation.id, sent });
     if (operation.allowance !== undefined && request.kind !== 'merge')
-      this.step.send(view.address, { kind: 'allowance', readId: id, bytes: operation.allowance });
+      this.cycle.send(view.address, { kind: 'allowance', readId: id, bytes: operation.allowance });
     if (operation.isTouch === true && !view.peer.can('touch'))
-      this.step.send(view.address, touchProbe(this.step.nextId()));
-    this.step.send(view.address, requestMessage(request, id, view.toNodeClock(deadlineMs), view.peer));
+      this.cycle.send(view.address, touchProbe(this.cycle.nextId()));
+    this.cycle.send(view.address, requestMessage(request, id, view.toNodeClock(deadlineMs), view.peer));
     return id;
   }
 
@@ -295,7 +295,7 @@ export class Operations implements OperationEnv {
     const sent = this.outstanding.get(id);
     if (sent === undefined || sent.node !== from.name) return;
     this.complete(sent, reason);
-    this.step.log('debug', 'request_refused', { reason, from: from.name });
+    this.cycle.log('debug', 'request_refused', { reason, from: from.name });
     // Whatever the retry brings, the boot that was addressed may have executed the request before it stopped.
     if (reason === 'wrong_boot') sent.operation.markPossiblyDone(sent.knownAs);
     const mayRetry = !sent.isRetry && !sent.hasEarlyDot;
@@ -306,7 +306,7 @@ export class Operations implements OperationEnv {
     if (isViewStale && isUnderstood && mayRetry && this.nowMs < sent.deadlineMs) {
       // The coordinator had the node's clock or boot wrong, and the refusal carries the right ones (rule 15).
       if (this.node(from.name).clock.add(sent.sentMs, monoMs, this.nowMs))
-        this.step.log('alarm', 'clock_jump', { node: from.name });
+        this.cycle.log('alarm', 'clock_jump', { node: from.name });
       this.send(sent.operation, sent.node, sent.request, sent.deadlineMs, 'retry', id, sent.knownAs);
       return;
     }
@@ -356,7 +356,7 @@ export class Operations implements OperationEnv {
       this.count('request_repeated');
       // Use a new id, so that the parts of a late first reply cannot mix with those of the second (rule 3).
       this.outstanding.delete(id);
-      this.send(operation, node, request, deadlineMs, 'fresh', this.step.nextId(), knownAs);
+      this.send(operation, node, request, deadlineMs, 'fresh', this.cycle.nextId(), knownAs);
     }
     this.reportStuck(this.outstanding.values());
   }
@@ -426,7 +426,7 @@ export class Operations implements OperationEnv {
   private scheduleTimer(atMs: number): void {
     if (atMs >= this.timerMs) return;
     this.timerMs = atMs;
-    this.step.wake(Math.max(0, atMs - this.nowMs), { kind: 'operations', atMs });
+    this.cycle.wake(Math.max(0, atMs - this.nowMs), { kind: 'operations', atMs });
   }
 
   /** Handles the shared timer that was set for `atMs`. */

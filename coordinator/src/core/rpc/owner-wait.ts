@@ -21,15 +21,15 @@ const RECALL_MS = 200;
 export class OwnerWait {
   private readonly operation: Operation;
   private readonly deadlineMs: number;
-  private readonly patienceMs: number;
+  private readonly downAfterMs: number;
   /** Set while the operation would fail without these nodes. */
   private expected: { readonly nodes: readonly string[]; readonly pollMs: number } | undefined;
   private knownReturns = 0;
 
-  constructor(operation: Operation, deadlineMs: number, patienceMs: number) {
+  constructor(operation: Operation, deadlineMs: number, downAfterMs: number) {
     this.operation = operation;
     this.deadlineMs = deadlineMs;
-    this.patienceMs = patienceMs;
+    this.downAfterMs = downAfterMs;
   }
 
   /** Call when the operation chooses its replicas. Earlier returns are then no news. */
@@ -69,7 +69,7 @@ export class OwnerWait {
   }
 
   areDown(env: OperationEnv, owners: readonly string[], inStall: InStall): boolean {
-    for (const name of owners) if (!env.node(name).isDown(this.patienceMs, env.nowMs, inStall)) return false;
+    for (const name of owners) if (!env.node(name).isDown(this.downAfterMs, env.nowMs, inStall)) return false;
     return true;
   }
 

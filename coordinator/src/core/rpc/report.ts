@@ -89,24 +89,29 @@ export type ResultCode = 'met' | 'degraded' | 'oversize' | Failure['code'];
 /** A trace event of an operation in progress. */
 export type OperationEvent =
   | {
-      readonly kind: 'step';
+      readonly kind: 'operationEvent';
       readonly type: 'begun';
       readonly operation: number;
       readonly report: OperationReport;
     }
   | {
-      readonly kind: 'step';
+      readonly kind: 'operationEvent';
       readonly type: 'sent' | 'replied';
       readonly operation: number;
       readonly sent: SentRequest;
     }
   /** `settled`: the client can be answered, with this result. `over`: the operation has ended. */
   | {
-      readonly kind: 'step';
+      readonly kind: 'operationEvent';
       readonly type: 'settled';
       readonly operation: number;
       readonly result: ResultCode;
     }
-  | { readonly kind: 'step'; readonly type: 'over'; readonly operation: number }
+  | { readonly kind: 'operationEvent'; readonly type: 'over'; readonly operation: number }
   /** The operation restarted under a new topology. */
-  | { readonly kind: 'step'; readonly type: 'restarted'; readonly operation: number; readonly epoch: number };
+  | {
+      readonly kind: 'operationEvent';
+      readonly type: 'restarted';
+      readonly operation: number;
+      readonly epoch: number;
+    };

@@ -26,7 +26,7 @@ export interface AttemptOptions {
   readonly trace: string;
   /** How many attempts the request has made before. */
   readonly number: number;
-  readonly patienceMs: number;
+  readonly leaseMs: number;
   readonly turn: Turn | undefined;
 }
 
@@ -62,7 +62,7 @@ export class Attempt {
     this.env = env;
     this.options = options;
     this.primary = primaryOf(options.operations);
-    this.serial = env.step.nextId();
+    this.serial = env.cycle.nextId();
   }
 
   *decide(): Flow<AttemptResult> {
@@ -109,7 +109,7 @@ export class Attempt {
   }
 
   private *prepare(index: number, id: string | undefined): Flow<Voted> {
-    const { operations, patienceMs, trace, turn } = this.options;
+    const { operations, leaseMs, trace, turn } = this.options;
     const { key, action } = this.operationAt(index);
     const toCommit = index === this.primary ? operations : [];
     const step = {
@@ -118,7 +118,7 @@ export class Attempt {
       id,
       attempt: this.serial,
       index,
-      patienceMs,
+      leaseMs,
       trace,
       listBytes: toCommit.reduce((sum, each) => sum + each.key.length + COMMIT_ENTRY_BYTES, 0),
       counters: countingIn(toCommit).length,

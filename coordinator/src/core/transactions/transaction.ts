@@ -17,8 +17,8 @@ import type { TransactionEnv } from './env.ts';
 import type { Place } from './key-queues.ts';
 
 /** For how long others leave a first attempt's intents alone, and so how long a dead coordinator holds up its keys. */
-export const PATIENCE_MS = 500;
-const PATIENCE_MS_MAX = 8_000;
+export const INTENT_LEASE_MS = 500;
+const INTENT_LEASE_MS_MAX = 8_000;
 const BACKOFF_MS_MAX = 50;
 /** Asking for a turn leaves keys idle, so a transaction first tries this often without. */
 const ATTEMPTS_WITHOUT_TURN = 5;
@@ -63,13 +63,13 @@ export class Transaction {
   private *makeAttempts(writer: Writer): Flow<TransactionResult> {
     const { env, scope } = this;
     const { operations, trace = '', atMs } = this.request;
-    let patienceMs = PATIENCE_MS;
+    let leaseMs = INTENT_LEASE_MS;
     let turn: Turn | undefined;
     for (let number = 0; ; number++) {
-      const beganMs = env.step.nowMs;
-      const attempt = new Attempt(env, { scope, operations, writer, trace, number, patienceMs, turn });
+      const beganMs = env.cycle.nowMs;
+      const attempt = new Attempt(env, { scope, operations, writer, trace, number, leaseMs, turn });
       const result = yield* caught(attempt.decide());
-      const tookMs = env.step.nowMs - beganMs;
+      const tookMs = env.cycle.nowMs - beganMs;
       this.attempts.push({
         afterMs: Math.max(0, beganMs - (scope.deadlineMs - scope.timeoutMs)),
         tookMs,
@@ -84,23 +84,23 @@ export class Transaction {
         return unlessFailed(result);
       }
 
-      env.step.log('debug', 'transaction_conflict');
+      env.cycle.log('debug', 'transaction_conflict');
       // With a fixed time, transactions on slow disks would abort each other forever.
-      if (result === 'aborted') patienceMs = Math.min(PATIENCE_MS_MAX, 2 * patienceMs);
+      if (result === 'aborted') leaseMs = Math.min(INTENT_LEASE_MS_MAX, 2 * leaseMs);
       const backoffMsMax = Math.min(BACKOFF_MS_MAX, tookMs + number + 1);
       if (number + 1 >= ATTEMPTS_WITHOUT_TURN)
-        turn = { sinceMs: atMs, forMs: Math.ceil(Math.min(PATIENCE_MS, 4 * (tookMs + backoffMsMax))) };
+        turn = { sinceMs: atMs, forMs: Math.ceil(Math.min(INTENT_LEASE_MS, 4 * (tookMs + backoffMsMax))) };
       yield* env.keys.untilLastStart(scope, this.giveWay(attempt, turn, backoffMsMax));
     }
   }
 
   /** The intents go first. Transactions that waited with theirs in place would deadlock until one was settled. */
   private *giveWay(attempt: Attempt, turn: Turn | undefined, backoffMsMax: number): Flow<void> {
-    const { scheduler, keys, step } = this.env;
+    const { scheduler, keys, cycle } = this.env;
     yield* attempt.cleanUp(turn);
     const waits = attempt.obstacles.map(({ key, intent, ageMs }) => keys.settler.waitFor(key, intent, ageMs));
     const failed = (yield* scheduler.all(waits)).find((each) => each instanceof Failed);
-    yield* scheduler.sleep(new Prng(step.nextId() + step.nowMs * 1_000).next() * backoffMsMax);
+    yield* scheduler.sleep(new Prng(cycle.nextId() + cycle.nowMs * 1_000).next() * backoffMsMax);
     if (failed !== undefined) throw new Failed(unsent(failed.failure));
   }
 }

@@ -9,7 +9,7 @@ import { caught, Failed, type Flow } from '../flow/flow.ts';
 import type { Scheduler } from '../flow/scheduler.ts';
 import type { ActiveRequests } from '../request/active-requests.ts';
 import { unsent } from '../request/run.ts';
-import type { Step } from '../step.ts';
+import type { Cycle } from '../cycle.ts';
 import type {
   AttemptReport,
   SnapshotRequest,
@@ -36,7 +36,7 @@ export class Transactions {
   private readonly requests: ActiveRequests;
 
   constructor(
-    step: Step,
+    cycle: Cycle,
     scheduler: Scheduler,
     clusterState: ClusterState,
     requests: ActiveRequests,
@@ -45,7 +45,7 @@ export class Transactions {
     this.clusterState = clusterState;
     this.requests = requests;
     this.env = {
-      step,
+      cycle,
       scheduler,
       keys,
       queues: new KeyQueues(),
@@ -87,7 +87,7 @@ export class Transactions {
   }
 
   private *transact(request: TransactionRequest): Flow<void> {
-    const scope = scopeOf(request, request, this.env.step.nowMs);
+    const scope = scopeOf(request, request, this.env.cycle.nowMs);
     const checked = yield* caught(this.checkByReading(request, scope));
     if (checked instanceof Failed) {
       this.respond(request, { ...resultOfFailed(checked), failure: unsent(checked.failure) }, []);
@@ -111,7 +111,7 @@ export class Transactions {
   }
 
   private *read(request: SnapshotRequest): Flow<void> {
-    const scope = scopeOf(request, request, this.env.step.nowMs);
+    const scope = scopeOf(request, request, this.env.cycle.nowMs);
     const unchanged = yield* caught(readUnchanged(this.env, scope, request.keys, snapshotOf));
     if (unchanged !== undefined || this.refusalForReleases() !== undefined) {
       this.respondToRead(request, unchanged ?? new Failed(contended(undefined)), []);
@@ -135,7 +135,7 @@ export class Transactions {
     attempts: readonly AttemptReport[],
   ): void {
     const result = ended instanceof Failed ? resultOfFailed(ended) : ended;
-    this.env.step.respond(id, { kind: 'transaction', result, attempts, reports: this.requests.close(id) });
+    this.env.cycle.respond(id, { kind: 'transaction', result, attempts, reports: this.requests.close(id) });
   }
 
   private respondToRead(
@@ -145,6 +145,6 @@ export class Transactions {
   ): void {
     const read = ended instanceof Failed ? resultOfFailed(ended) : ended;
     const result = read.kind === 'failed' ? { ...read, failure: withoutOutcome(read.failure) } : read;
-    this.env.step.respond(id, { kind: 'snapshot', result, attempts, reports: this.requests.close(id) });
+    this.env.cycle.respond(id, { kind: 'snapshot', result, attempts, reports: this.requests.close(id) });
   }
 }

@@ -158,18 +158,18 @@ export class Feed implements PollListener {
   }
 
   private checkExpiry(): void {
-    const { step, reads } = this.env;
+    const { cycle, reads } = this.env;
     // Expiries take only half of the room, so that a wave of them does not hold up the reports of writes.
     if (!this.unread.isHalfFull)
       for (const name of this.expiries.takeDue(reads.atMs)) {
-        this.unread.add(name, undefined, undefined, undefined, step.nowMs + LAG_MS);
+        this.unread.add(name, undefined, undefined, undefined, cycle.nowMs + LAG_MS);
         if (this.unread.isHalfFull) break;
       }
     const leftMs = this.expiries.nextMs - reads.atMs;
-    if (leftMs > 0 && leftMs <= HEARTBEAT_RETRY_MS && step.nowMs >= this.timerMs) {
+    if (leftMs > 0 && leftMs <= HEARTBEAT_RETRY_MS && cycle.nowMs >= this.timerMs) {
       // Timers cannot be cancelled, so one is set only after the last tick before the expiry.
-      this.timerMs = step.nowMs + leftMs;
-      step.wake(leftMs, { kind: 'watchExpiry', feed: this.name });
+      this.timerMs = cycle.nowMs + leftMs;
+      cycle.wake(leftMs, { kind: 'watchExpiry', feed: this.name });
     }
   }
 

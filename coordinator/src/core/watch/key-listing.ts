@@ -33,7 +33,7 @@ export class KeyListing {
   }
 
   get isReady(): boolean {
-    return this.from !== undefined && !this.isPending && this.env.step.nowMs >= this.retryMs;
+    return this.from !== undefined && !this.isPending && this.env.cycle.nowMs >= this.retryMs;
   }
 
   nextPage(): void {
@@ -53,7 +53,7 @@ export class KeyListing {
         const isStuck = page?.next !== undefined && compareBytes(page.next, from) <= 0;
         // After `synced` a client drops the keys that were not sent, so no vnode may be missing (rule 36).
         if (page === undefined || page.missing.length > 0 || isStuck)
-          this.retryMs = env.step.nowMs + backoffMs(this.failures++);
+          this.retryMs = env.cycle.nowMs + backoffMs(this.failures++);
         else this.accept(page.names, page.next);
       },
     });

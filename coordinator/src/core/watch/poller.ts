@@ -7,13 +7,13 @@ import {
   HOLD_MS,
 } from '@circlet/shared/protocol/coordinator-node/changes.ts';
 import type { ClusterState } from '../cluster/cluster-state.ts';
-import type { Step } from '../step.ts';
+import type { Cycle } from '../cycle.ts';
 import type { Scheduler, Task } from '../flow/scheduler.ts';
 import { backoffMs } from './backoff.ts';
 import { LAG_MS, type WatchRange } from './contract.ts';
 
 export interface PollerEnv {
-  readonly step: Step;
+  readonly cycle: Cycle;
   readonly clusterState: Pick<ClusterState, 'isUsable' | 'isSettled' | 'node'>;
   readonly scheduler: Scheduler;
   /** The pollers that await a reply, by message id. */
@@ -71,35 +71,35 @@ export class Poller {
 
   /** Whether the node was current a moment ago at the latest, and nothing has gone wrong since. */
   get isHeard(): boolean {
-    return this.env.step.nowMs < this.lateMs;
+    return this.env.cycle.nowMs < this.lateMs;
   }
 
   /** Whether the node is likely to give its first position in a moment. */
   get isAwaited(): boolean {
-    const { clusterState, unanswered, step } = this.env;
+    const { clusterState, unanswered, cycle } = this.env;
     if (this.position !== undefined) return false;
     if (!clusterState.isUsable(this.node)) return !clusterState.isSettled;
     const silence = unanswered.get(this.node);
     if (silence === undefined || silence.boot !== clusterState.node(this.node).boot) return true;
-    return step.nowMs < silence.sinceMs + POSITION_WAIT_MS;
+    return cycle.nowMs < silence.sinceMs + POSITION_WAIT_MS;
   }
 
   /** Gives up on a request that will get no reply, and sends the next one if the listener has room for its keys. */
   advance(hasRoom: boolean): void {
-    const { clusterState, step } = this.env;
+    const { clusterState, cycle } = this.env;
     const isUsable = clusterState.isUsable(this.node);
     const { boot } = clusterState.node(this.node);
     if (!isUsable || boot !== this.boot) {
       this.cancel();
       this.boot = boot;
       this.failures = this.retryMs = 0;
-    } else if (this.pending !== undefined && step.nowMs >= this.pending.untilMs) {
+    } else if (this.pending !== undefined && cycle.nowMs >= this.pending.untilMs) {
       this.cancel();
       this.failures++;
     }
     if (this.pending !== undefined) return;
-    if (!hasRoom) this.lateMs = Math.min(this.lateMs, step.nowMs + LAG_MS);
-    else if (isUsable && step.nowMs >= this.retryMs) this.ask();
+    if (!hasRoom) this.lateMs = Math.min(this.lateMs, cycle.nowMs + LAG_MS);
+    else if (isUsable && cycle.nowMs >= this.retryMs) this.ask();
   }
 
   /** Ignores the reply to the pending request. */
@@ -113,13 +113,13 @@ export class Poller {
   /** The request was refused, or the bus may have lost it. */
   onFailure(): void {
     this.cancel();
-    this.retryMs = this.env.step.nowMs + backoffMs(this.failures++);
+    this.retryMs = this.env.cycle.nowMs + backoffMs(this.failures++);
   }
 
   onReply(from: FrameHeader, { status, keys, position, scan }: Changed): void {
     assert(this.pending !== undefined, 'only a pending request gets its reply');
     const { listener, position: since } = this;
-    const lateMs = Math.min(this.lateMs, this.env.step.nowMs + LAG_MS);
+    const lateMs = Math.min(this.lateMs, this.env.cycle.nowMs + LAG_MS);
     this.cancel();
     this.env.unanswered.delete(this.node);
     this.env.scheduler.wake(listener);
@@ -137,18 +137,18 @@ export class Poller {
   }
 
   private ask(): void {
-    const { step, asked, unanswered } = this.env;
+    const { cycle, asked, unanswered } = this.env;
     const { node, boot, position: since, scan } = this;
     const { key, isPrefix } = this.listener.range;
     // After a failure, an immediate reply shows that the node is heard again.
     const mayHold = this.isCurrent;
     assert(!mayHold || since !== undefined, 'a current poller has a position');
-    const id = step.nextId();
+    const id = cycle.nextId();
     const waitMs = (mayHold ? HOLD_MS : 0) + REPLY_MS * 2 ** Math.min(3, this.failures);
-    this.pending = { id, untilMs: step.nowMs + waitMs };
+    this.pending = { id, untilMs: cycle.nowMs + waitMs };
     asked.set(id, this);
     if (since === undefined && unanswered.get(node)?.boot !== boot)
-      unanswered.set(node, { boot, sinceMs: step.nowMs });
-    step.send({ role: 'storage', name: node }, { kind: 'changes', id, key, isPrefix, since, scan, mayHold });
+      unanswered.set(node, { boot, sinceMs: cycle.nowMs });
+    cycle.send({ role: 'storage', name: node }, { kind: 'changes', id, key, isPrefix, since, scan, mayHold });
   }
 }

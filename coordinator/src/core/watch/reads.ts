@@ -10,7 +10,7 @@ import { ListOperation } from '../list/listing.ts';
 import type { ListResponse } from '../list/page.ts';
 import type { ActiveRequests } from '../request/active-requests.ts';
 import type { Operations } from '../rpc/operations.ts';
-import type { Step } from '../step.ts';
+import type { Cycle } from '../cycle.ts';
 import type { Quorum } from '../client.ts';
 import { majorityOfOwners } from '../request/quorum.ts';
 import { quorumOf } from './owner-set.ts';
@@ -35,7 +35,7 @@ const PAGE_KEYS = 256;
  * `ReadQueue` has its own. Large values share the memory budget of clients' reads.
  */
 export class QuorumReads implements Reads {
-  private readonly step: Step;
+  private readonly cycle: Cycle;
   private readonly clusterState: ClusterState;
   private readonly operations: Operations;
   private readonly requests: ActiveRequests;
@@ -45,14 +45,14 @@ export class QuorumReads implements Reads {
   private zeroMs = 0;
 
   constructor(
-    step: Step,
+    cycle: Cycle,
     scheduler: Scheduler,
     clusterState: ClusterState,
     operations: Operations,
     requests: ActiveRequests,
     atomicKeys: AtomicKeys,
   ) {
-    this.step = step;
+    this.cycle = cycle;
     this.clusterState = clusterState;
     this.operations = operations;
     this.requests = requests;
@@ -61,11 +61,11 @@ export class QuorumReads implements Reads {
   }
 
   get atMs(): number {
-    return Math.round(this.zeroMs + this.step.nowMs);
+    return Math.round(this.zeroMs + this.cycle.nowMs);
   }
 
   setTime(atMs: number): void {
-    this.zeroMs = atMs - this.step.nowMs;
+    this.zeroMs = atMs - this.cycle.nowMs;
   }
 
   get(key: FullKey, reportedBy: string | undefined, done: (keyRead: KeyRead | undefined) => void): void {
@@ -76,7 +76,7 @@ export class QuorumReads implements Reads {
 
   private *readAtomic(key: FullKey): Flow<KeyRead> {
     const { atMs } = this;
-    const scope = scopeOf('internal', { atMs, timeoutMs: TIMEOUT_MS }, this.step.nowMs);
+    const scope = scopeOf('internal', { atMs, timeoutMs: TIMEOUT_MS }, this.cycle.nowMs);
     const read = yield* this.atomicKeys.get(scope, key);
     const value = liveValue(read.value);
     return atomicKeyReadOf(this.operations.digestKey, key, value && { ...value, atMs }, read);
@@ -84,21 +84,27 @@ export class QuorumReads implements Reads {
 
   private *read(key: FullKey, reportedBy: string | undefined): Flow<KeyRead> {
     const { quorum, atMs } = this;
-    const action = { quorum, atMs, atLeast: undefined, deadlineMs: this.step.nowMs + TIMEOUT_MS, reportedBy };
+    const action = {
+      quorum,
+      atMs,
+      atLeast: undefined,
+      deadlineMs: this.cycle.nowMs + TIMEOUT_MS,
+      reportedBy,
+    };
     const { read } = yield* this.requests.read('internal', key, action);
     return keyReadOf(this.operations.digestKey, key, read);
   }
 
   list(from: Uint8Array, end: Uint8Array, done: (page: ListResponse | undefined) => void): void {
-    const { step, operations, atMs } = this;
+    const { cycle, operations, atMs } = this;
     if (!this.clusterState.isConnected) {
       done(undefined);
       return;
     }
-    const id = step.nextId();
+    const id = cycle.nextId();
     const { r, levels } = this.quorum;
     const request = { id, from, end, limit: PAGE_KEYS, r, rLevel: levels?.r, atMs, timeoutMs: TIMEOUT_MS };
-    operations.begin(new ListOperation(id, request, step.nowMs + TIMEOUT_MS, { onDone: done }));
+    operations.begin(new ListOperation(id, request, cycle.nowMs + TIMEOUT_MS, { onDone: done }));
   }
 
   private get quorum(): Quorum {

@@ -113,7 +113,7 @@ export class Stream implements JoinedStream, PollListener {
 
   onPull(answer: (response: WatchResponse) => void): void {
     // The tick that notices the deadline may come that much later.
-    this.pull = { answer, untilMs: this.env.step.nowMs + HEARTBEAT_MS - HEARTBEAT_RETRY_MS };
+    this.pull = { answer, untilMs: this.env.cycle.nowMs + HEARTBEAT_MS - HEARTBEAT_RETRY_MS };
     this.env.scheduler.wake(this);
   }
 
@@ -183,7 +183,7 @@ export class Stream implements JoinedStream, PollListener {
 
   private reset(reason: ResetReason): void {
     const { env } = this;
-    env.step.log('debug', 'watch_reset', { reason });
+    env.cycle.log('debug', 'watch_reset', { reason });
     this.unread.close();
     this.unread = new UnreadKeys(env, 'backlog', this);
     this.listing = new KeyListing(env, this.range, this.unread, this);
@@ -227,7 +227,7 @@ export class Stream implements JoinedStream, PollListener {
   private fallBehind(): void {
     const { feed } = this;
     if (feed === undefined) return;
-    this.env.step.log('debug', 'watch_fell_behind');
+    this.env.cycle.log('debug', 'watch_fell_behind');
     for (const node of feed.ownerSet.nodes) {
       const gap = this.gaps.get(node);
       gap?.poller.cancel();
@@ -291,7 +291,7 @@ export class Stream implements JoinedStream, PollListener {
     const isCurrent = isHeard && this.unread.isEmpty && this.feed?.isLate === false;
     // A read that is under way is no news: its event follows.
     const isNews = this.wasCurrent ? !isHeard : isCurrent;
-    if (events.length === 0 && !isNews && env.step.nowMs < pull.untilMs) return;
+    if (events.length === 0 && !isNews && env.cycle.nowMs < pull.untilMs) return;
     this.pull = this.unsentReset = undefined;
     this.wasCurrent = isCurrent;
     // A stream that was paused or has left its feed can go on now.

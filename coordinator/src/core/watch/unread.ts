@@ -2,14 +2,14 @@ import { assert } from '@circlet/shared/assert.ts';
 import { fromLatin1 } from '@circlet/shared/codec/bytes.ts';
 import { type ChangePosition, ORIGIN } from '@circlet/shared/protocol/coordinator-node/changes.ts';
 import { NO_DIGEST } from '@circlet/shared/protocol/coordinator-node/replica.ts';
-import type { Step } from '../step.ts';
+import type { Cycle } from '../cycle.ts';
 import type { Scheduler, Task } from '../flow/scheduler.ts';
 import { backoffMs } from './backoff.ts';
 import type { ReadPool, ReadQueue } from './read-queue.ts';
 import type { KeyRead } from './key-read.ts';
 
 export interface UnreadEnv {
-  readonly step: Step;
+  readonly cycle: Cycle;
   readonly scheduler: Scheduler;
   readonly readQueue: ReadQueue;
 }
@@ -83,7 +83,7 @@ export class UnreadKeys {
 
   /** Whether the event for some key is late. */
   get isLate(): boolean {
-    const { nowMs } = this.env.step;
+    const { nowMs } = this.env.cycle;
     for (const { inRead, waiting } of this.entries.values()) {
       for (const { lateMs } of waiting.values()) if (lateMs <= nowMs) return true;
       for (const { lateMs } of inRead?.values() ?? []) if (lateMs <= nowMs) return true;
@@ -128,7 +128,7 @@ export class UnreadKeys {
   /** Queues the failed reads whose wait is over. */
   retry(): void {
     for (const entry of this.backingOff) {
-      if (entry.retryMs > this.env.step.nowMs) continue;
+      if (entry.retryMs > this.env.cycle.nowMs) continue;
       this.backingOff.delete(entry);
       this.ready.add(entry);
     }
@@ -177,11 +177,11 @@ export class UnreadKeys {
   }
 
   private onFailure(entry: Entry, reports: KeyReports): void {
-    const { step } = this.env;
-    step.log('debug', 'watch_read_failed');
+    const { cycle } = this.env;
+    cycle.log('debug', 'watch_read_failed');
     entry.inRead = undefined;
     for (const [node, report] of reports) entry.waiting.set(node, report);
-    entry.retryMs = step.nowMs + backoffMs(entry.failures++);
+    entry.retryMs = cycle.nowMs + backoffMs(entry.failures++);
     this.backingOff.add(entry);
   }
 }

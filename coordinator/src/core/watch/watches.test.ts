@@ -18,7 +18,7 @@ import {
 } from '../../../testing/scripted-env.ts';
 import { NodeView } from '../cluster/node-view.ts';
 import type { ListResponse } from '../list/page.ts';
-import { type CoordinatorTimer, Step } from '../step.ts';
+import { type CoordinatorTimer, Cycle } from '../cycle.ts';
 import { Scheduler } from '../flow/scheduler.ts';
 import type { WatchBatch, WatchEvent } from './contract.ts';
 import { decodeCursor, encodeCursor, isCursor } from './cursor.ts';
@@ -47,23 +47,23 @@ class Rig {
     sendTopology: () => undefined,
   };
   private readonly views = new Map(TOPOLOGY.members.map(({ name }) => [name, new NodeView(name)]));
-  private readonly step = new Step();
+  private readonly cycle = new Cycle();
   private readonly clients: Client[] = [];
   private timers: { atMs: number; timer: CoordinatorTimer }[] = [];
   private readonly scheduler: Scheduler;
   private readonly watches: Watches;
 
   constructor() {
-    const { step } = this;
+    const { cycle } = this;
     for (const view of this.views.values()) view.recordMessage('boot', 0);
-    this.scheduler = new Scheduler(this.step);
+    this.scheduler = new Scheduler(this.cycle);
     this.watches = new Watches(
-      step,
+      cycle,
       this.scheduler,
       this.cluster,
       {
         get atMs() {
-          return step.nowMs;
+          return cycle.nowMs;
         },
         setTime: () => undefined,
         get: (key, _, done) => this.reads.push({ key: latin1(key).slice(2), atMs: this.nowMs, done }),
@@ -75,11 +75,11 @@ class Rig {
 
   /** Handles one event, and then the pulls of the clients that it has answered. */
   run(event: (watches: Watches) => void): void {
-    this.step.begin({ monoMs: this.nowMs, wallMs: 0 });
+    this.cycle.begin({ monoMs: this.nowMs, wallMs: 0 });
     event(this.watches);
     this.scheduler.run();
     const answered: Client[] = [];
-    for (const effect of this.step.effects) {
+    for (const effect of this.cycle.effects) {
       if (effect.kind === 'send' && effect.message.kind === 'changes')
         this.asked.push({ ...effect.message, node: effect.to.name });
       if (effect.kind === 'schedule') this.timers.push({ ...effect, atMs: this.nowMs + effect.afterMs });

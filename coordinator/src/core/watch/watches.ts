@@ -7,7 +7,7 @@ import { positionOf, vnodeOf } from '@circlet/shared/ring/position.ts';
 import type { Ring } from '@circlet/shared/ring/topology.ts';
 import type { ClusterState } from '../cluster/cluster-state.ts';
 import type { Scheduler } from '../flow/scheduler.ts';
-import type { Step } from '../step.ts';
+import type { Cycle } from '../cycle.ts';
 import type { WatchBatch, WatchPull, WatchRange, WatchRequest } from './contract.ts';
 import { nameOf } from './cursor.ts';
 import { Feed } from './feed.ts';
@@ -35,11 +35,11 @@ export class Watches {
   /** The owner set that all prefixes share, which takes a pass over the ring to compute. */
   private whole: { readonly ring: Ring; readonly ownerSet: OwnerSet } | undefined;
 
-  constructor(step: Step, scheduler: Scheduler, clusterState: Cluster, reads: Reads, clusterKey: SipKey) {
+  constructor(cycle: Cycle, scheduler: Scheduler, clusterState: Cluster, reads: Reads, clusterKey: SipKey) {
     this.clusterState = clusterState;
     this.reads = reads;
     this.env = {
-      step,
+      cycle,
       clusterState,
       clusterKey,
       reads,
@@ -60,8 +60,8 @@ export class Watches {
   pull({ id, stream, atMs }: WatchPull): void {
     const open = this.streams.get(stream);
     if (atMs !== undefined) this.reads.setTime(atMs);
-    if (open === undefined) this.env.step.respond(id, { kind: 'watchEnded' });
-    else open.onPull((response) => this.env.step.respond(id, response));
+    if (open === undefined) this.env.cycle.respond(id, { kind: 'watchEnded' });
+    else open.onPull((response) => this.env.cycle.respond(id, response));
   }
 
   /** Watches one key for another part of the machine. Returns the function that ends the watch. */

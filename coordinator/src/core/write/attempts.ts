@@ -6,7 +6,7 @@ import type { RequestFailure } from '../rpc/operation.ts';
  * One request to a node to lead a write. Every attempt may mint a dot, even if its reply never arrives (rule
  * 14).
  */
-export interface Attempt {
+export interface LeadAttempt {
   readonly node: string;
   readonly requestId: number;
   readonly sentMs: number;
@@ -35,7 +35,7 @@ export interface Attempt {
   dots: readonly Dot[];
 }
 
-export function newAttempt(node: string, requestId: number, sentMs: number): Attempt {
+export function newAttempt(node: string, requestId: number, sentMs: number): LeadAttempt {
   return {
     node,
     requestId,
@@ -49,23 +49,23 @@ export function newAttempt(node: string, requestId: number, sentMs: number): Att
   };
 }
 
-export function markNoReply(attempt: Attempt, status: 'silent' | 'past'): void {
+export function markNoReply(attempt: LeadAttempt, status: 'silent' | 'past'): void {
   attempt.status = status;
   attempt.wasSilent = true;
 }
 
 /** Whether the lead hung or failed with an internal error on this write. */
-export function isBroken({ status, wasSilent, failure }: Attempt): boolean {
+export function isBroken({ status, wasSilent, failure }: LeadAttempt): boolean {
   return status === 'silent' || (wasSilent && status !== 'past') || failure === 'internal';
 }
 
 /** Whether the attempt has failed in a way that its lead's absence from the bus explains. */
-export function mayBeLostOnBus({ status, failure }: Attempt): boolean {
+export function mayBeLostOnBus({ status, failure }: LeadAttempt): boolean {
   return status === 'silent' || failure === 'unreachable' || failure === 'not_ready';
 }
 
 /** Whether the attempt certainly had no effect: its lead refused it, or it never reached the lead. */
-export function hadNoEffect({ status, wasSilent, possiblyDone, isDotTaken, failure }: Attempt): boolean {
+export function hadNoEffect({ status, wasSilent, possiblyDone, isDotTaken, failure }: LeadAttempt): boolean {
   return status === 'refused' && !wasSilent && !possiblyDone && !isDotTaken && failure !== 'internal';
 }
 

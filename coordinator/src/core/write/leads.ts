@@ -2,9 +2,16 @@ import type { Outcome } from '../client.ts';
 import type { NodeView } from '../cluster/node-view.ts';
 import { pickFastest } from '../cluster/snitch.ts';
 import type { Operation, OperationEnv, RequestFailure, StateReply } from '../rpc/operation.ts';
-import { type Attempt, hadNoEffect, isBroken, markNoReply, mayBeLostOnBus, newAttempt } from './attempts.ts';
+import {
+  type LeadAttempt,
+  hadNoEffect,
+  isBroken,
+  markNoReply,
+  mayBeLostOnBus,
+  newAttempt,
+} from './attempts.ts';
 import type { WriteOptions } from './contract.ts';
-import type { Origin } from './minted.ts';
+import type { DotOrigin } from './minted.ts';
 import { nodeTimeoutMs } from './node-timeout.ts';
 import { hintSlotsOf, type Target } from './placement.ts';
 import type { IsLost, Replication } from './replication.ts';
@@ -32,12 +39,12 @@ export class Leads {
    * The `lead` requests, oldest first. One that may have minted a dot stays, because it makes the outcome `unknown`.
    * None stays `open` across a restart.
    */
-  private attempts: Attempt[] = [];
+  private attempts: LeadAttempt[] = [];
   /**
    * Set when a reap round invalidates the minted state: the lead that minted the dot, and the only node that
    * may reconfirm it.
    */
-  private originalLead: Pick<Attempt, 'node' | 'dots'> | undefined;
+  private originalLead: Pick<LeadAttempt, 'node' | 'dots'> | undefined;
   /**
    * The current backoff. Above 0 once a replica has refused to lead only because it was behind the client's
    * context.
@@ -123,13 +130,13 @@ export class Leads {
     return status !== 'failed' && !this.attempts.some((each) => each.node === node && each.status !== 'past');
   }
 
-  onLed(attempt: Attempt): void {
+  onLed(attempt: LeadAttempt): void {
     attempt.status = 'led';
     this.replication.markAcked(attempt.node);
   }
 
   /** Returns where the write's dot comes from, given the first reply of a lead. */
-  originOf(attempt: Attempt, { outcome }: StateReply<'leadReply'>): Origin {
+  originOf(attempt: LeadAttempt, { outcome }: StateReply<'leadReply'>): DotOrigin {
     // If only this coordinator knows the id and the first lead minted the dot, no other lead will ever be tried.
     const isOnlyMint = this.attempts.length === 1 && !attempt.possiblyDone && outcome === 'minted';
     if (isOnlyMint && !this.options.write.keyed) return 'single_attempt';
@@ -141,7 +148,7 @@ export class Leads {
 
   // ---- leads that refuse or are silent ----
 
-  onRefused(attempt: Attempt, failure: RequestFailure): void {
+  onRefused(attempt: LeadAttempt, failure: RequestFailure): void {
     attempt.status = 'refused';
     attempt.failure = failure;
     this.replication.onLeadRefused(attempt.node, failure);
@@ -221,7 +228,7 @@ export class Leads {
     return this.options.found === undefined && this.attempts.every(hadNoEffect) ? 'none' : 'unknown';
   }
 
-  attemptOf(requestId: number): Attempt | undefined {
+  attemptOf(requestId: number): LeadAttempt | undefined {
     return this.attempts.find((each) => each.requestId === requestId);
   }
 

@@ -30,7 +30,7 @@ import type { WriteOptions, Written } from './contract.ts';
  * Where a write's dot comes from. `single_attempt`: no other lead can have minted one. `earlier_request`: the client
  * is repeating a write that was already stored.
  */
-export type Origin = 'single_attempt' | 'any_attempt' | 'earlier_request';
+export type DotOrigin = 'single_attempt' | 'any_attempt' | 'earlier_request';
 
 /**
  * Accumulates the leads' replies to one write: its dots, and the state that the other replicas must merge.
@@ -42,7 +42,7 @@ export class MintedWrite {
   state: KeyState | undefined;
   /** The client's context, without the entries that the lead reports as reaped. */
   context: Context;
-  origin: Origin;
+  origin: DotOrigin;
   /** A replica has reported that the write leaves a sibling. It is never cleared. */
   hasSibling = false;
   /** The epoch in which `state` was read from a replica. */

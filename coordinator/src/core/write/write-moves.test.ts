@@ -309,8 +309,8 @@ describe('write properties during moves', () => {
   it('a write succeeds exactly when enough slots have it on all their nodes, whatever the order of replies', () => {
     fc.assert(
       fc.property(transitionReplicas, quorums, up, steps, (moving, quorum, reachable, script) => {
-        // Without patience, hints count at once.
-        const write = begin({ ...quorum, patienceMs: 0 }, envWith(moving, reachable));
+        // If owners are down at once, hints count at once.
+        const write = begin({ ...quorum, downAfterMs: 0 }, envWith(moving, reachable));
         const { env, operation, results } = write;
         for (const name of OWNERS) env.node(name).absence.sinceMs = 0;
         const acked = new Set<string>();

@@ -1,9 +1,9 @@
 import { assert } from '@circlet/shared/assert.ts';
 import { type Failure, overloaded } from '../client.ts';
-import { patienceOf, type Shortfall } from '../request/quorum.ts';
+import { downAfterOf, type Shortfall } from '../request/quorum.ts';
 import type { Operation, OperationEnv, Reply, RequestFailure, StateReply } from '../rpc/operation.ts';
 import { OwnerWait } from '../rpc/owner-wait.ts';
-import type { Attempt } from './attempts.ts';
+import type { LeadAttempt } from './attempts.ts';
 import type { WriteOptions } from './contract.ts';
 import { failureAtDeadline, failureOfRefusal, failureWithoutLead, isFinal, unavailable } from './failures.ts';
 import { Leads } from './leads.ts';
@@ -45,7 +45,7 @@ export class WriteOperation implements Operation {
     this.minted = new MintedWrite(options);
     this.replication = new Replication(this, options, this.minted);
     this.leads = new Leads(this, options, this.replication);
-    this.wait = new OwnerWait(this, options.deadlineMs, patienceOf(options.quorum));
+    this.wait = new OwnerWait(this, options.deadlineMs, downAfterOf(options.quorum));
   }
 
   // ---- the write, step by step ----
@@ -99,7 +99,7 @@ export class WriteOperation implements Operation {
     this.evaluate(env);
   }
 
-  private takeDot(env: OperationEnv, attempt: Attempt, reply: StateReply<'leadReply'>): void {
+  private takeDot(env: OperationEnv, attempt: LeadAttempt, reply: StateReply<'leadReply'>): void {
     attempt.dots = this.minted.addReply(reply, env.ring.topology.epoch);
     attempt.isDotTaken = true;
     if (this.phase === 'leading') {
@@ -162,7 +162,7 @@ export class WriteOperation implements Operation {
     this.evaluate(env);
   }
 
-  private onLeadRefused(env: OperationEnv, attempt: Attempt, failure: RequestFailure): void {
+  private onLeadRefused(env: OperationEnv, attempt: LeadAttempt, failure: RequestFailure): void {
     const { leads } = this;
     leads.onRefused(attempt, failure);
     if (this.phase !== 'leading') {

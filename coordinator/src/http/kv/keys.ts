@@ -4,7 +4,7 @@ import { ListOrder, type ListRange } from '@circlet/shared/protocol/coordinator-
 import { SMALL_BYTES_MAX, TIMEOUT_MS_MIN, VALUE_BYTES_MAX } from '@circlet/shared/protocol/limits.ts';
 import { type FullKey, splitKey } from '@circlet/shared/ring/key.ts';
 import { positionOf, vnodeOf } from '@circlet/shared/ring/position.ts';
-import { patienceOf, withTimeout } from '../../core/request/quorum.ts';
+import { downAfterOf, withTimeout } from '../../core/request/quorum.ts';
 import type { ListedKey } from '../../core/list/page.ts';
 import type { Admission } from '../../core/admission/admission.ts';
 import { BudgetShare } from '../../core/admission/byte-budget.ts';
@@ -176,7 +176,7 @@ class Page {
     const { port, nowMs } = this.options;
     const { quorum } = this.params;
     const range = { ...this.range, ...order.rest(from), limit, enough: Math.min(limit, this.room) };
-    const times = { timeoutMs: this.leftMs, patienceMs: patienceOf(quorum) };
+    const times = { timeoutMs: this.leftMs, downAfterMs: downAfterOf(quorum) };
     const atMs = nowMs();
     if (atMs === undefined) throw new Refused(port.cluster.ring === undefined ? NOT_READY : CLOCK_UNKNOWN);
     const listing = await port.list({ ...range, r: quorum.r, rLevel: quorum.levels?.r, atMs, ...times });

@@ -4,7 +4,7 @@ import { latin1 } from '@circlet/shared/codec/bytes.ts';
 import type { LogEvent } from '@circlet/shared/host/machine.ts';
 import { TIMEOUT_MS_DEFAULT, TIMEOUT_MS_MIN, VALUE_BYTES_MAX } from '@circlet/shared/protocol/limits.ts';
 import type { FullKey } from '@circlet/shared/ring/key.ts';
-import { PATIENCE_MS_MIN, patienceFor } from '../../core/cluster/absence.ts';
+import { DOWN_AFTER_MS_MIN, downAfterFor } from '../../core/cluster/absence.ts';
 import { CLOCK_UNKNOWN } from '../clock-unknown.ts';
 import { type Problem, Refused } from '../problems.ts';
 import { NO_QUORUM_DEFAULTS, type QuorumDefaults } from './quorum-defaults.ts';
@@ -206,9 +206,9 @@ export class Buckets {
     this.lastAttemptMs = beganMs;
     // All requests depend on these few owners. If no change is known, they are given up on before the cache is stale.
     const hasKnownChange = this.isOutdated;
-    const patienceMs = hasKnownChange ? patienceFor(timeoutMs) : PATIENCE_MS_MIN;
+    const downAfterMs = hasKnownChange ? downAfterFor(timeoutMs) : DOWN_AFTER_MS_MIN;
     try {
-      const { isPartial } = await this.read(Math.max(timeoutMs, GRACE_MS), patienceMs);
+      const { isPartial } = await this.read(Math.max(timeoutMs, GRACE_MS), downAfterMs);
       this.recordOutcome(isPartial ? 'quorum_unavailable' : undefined);
     } catch (error) {
       const problem = error instanceof Refused ? error.problem : undefined;
@@ -229,9 +229,9 @@ export class Buckets {
     this.hasFailed = failure !== undefined;
   }
 
-  private async read(timeoutMs: number, patienceMs?: number): Promise<RegistryRead> {
+  private async read(timeoutMs: number, downAfterMs?: number): Promise<RegistryRead> {
     const beganMs = this.options.monotonicMs();
-    const result = await this.stored.read(timeoutMs, patienceMs);
+    const result = await this.stored.read(timeoutMs, downAfterMs);
     // Fewer replicas than a majority may be behind the cache, or ahead of it.
     if (result.isPartial) this.cache(mergeRegistries(this.registry, result.registry));
     else this.adopt(result.registry, beganMs);

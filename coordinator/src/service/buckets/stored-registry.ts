@@ -43,14 +43,14 @@ export class StoredRegistry {
   }
 
   /**
-   * Throws Refused if the read fails. It needs a majority of the owners, unless it is given a `patienceMs` after which
+   * Throws Refused if the read fails. It needs a majority of the owners, unless it is given a `downAfterMs` after which
    * to do without absent ones.
    */
-  async read(timeoutMs: number, patienceMs?: number): Promise<RegistryRead> {
+  async read(timeoutMs: number, downAfterMs?: number): Promise<RegistryRead> {
     const { service } = this.options;
     const result = await service.get({
       key: REGISTRY_KEY,
-      quorum: this.quorum(timeoutMs, patienceMs),
+      quorum: this.quorum(timeoutMs, downAfterMs),
       clientContext: undefined,
       bytesMax: SIBLINGS_RESPONSE_BYTES_MAX,
       reconcile: undefined,
@@ -93,16 +93,16 @@ export class StoredRegistry {
   }
 
   /** A majority read counts only owners, because a fallback's hint can be older than what every owner has. */
-  private quorum(timeoutMs: number, patienceMs: number | undefined): Quorum {
+  private quorum(timeoutMs: number, downAfterMs: number | undefined): Quorum {
     const majority = { ...majorityOfOwners(this.options.replicas(), timeoutMs), sloppy: true };
-    if (patienceMs === undefined) return majority;
+    if (downAfterMs === undefined) return majority;
     return {
       ...majority,
       pr: 0,
       pw: 0,
       levels: { r: 'quorum', w: 'quorum' },
       withoutOwners: 'proceed',
-      patienceMs,
+      downAfterMs,
     };
   }
 }

@@ -28,7 +28,7 @@ export async function writeObject(options: ObjectServiceOptions, write: ObjectWr
   const context = write.clientContext?.context;
   const isLww = write.reconcile === LAST_WRITE_WINS;
   const marker = markerOf(write);
-  const intent = classify({
+  const writeKind = classify({
     isDelete,
     context,
     condition: write.condition,
@@ -38,13 +38,13 @@ export async function writeObject(options: ObjectServiceOptions, write: ObjectWr
     mayOverwrite: write.mayOverwrite === true,
   });
   // All attempts with one Idempotency-Key share an id, except that each attempt at a replace needs its own (rule 43).
-  const shared = intent.kind === 'replace' ? undefined : marker;
+  const shared = writeKind.kind === 'replace' ? undefined : marker;
   const ticket = shared === undefined ? options.writeNumbers.issue(key) : undefined;
   const request = {
     kind: 'write' as const,
     key,
     quorum,
-    intent,
+    writeKind,
     write: {
       writeId: must(shared ?? ticket, 'a write has an id').writeId,
       keyed: shared !== undefined,

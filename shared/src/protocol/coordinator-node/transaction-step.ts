@@ -31,7 +31,7 @@ export const transactionStep = union({
     /** Unique within the sender's boot. */
     attempt: varint,
     index: varint,
-    patienceMs: varint,
+    leaseMs: varint,
     trace: traceSchema,
     /** What the commit will add to the primary: the bytes of its list, and the number of its counters. */
     listBytes: varint,

@@ -1,10 +1,10 @@
 import { RECEIPT_MS } from '@circlet/shared/atomic/receipts.ts';
 import type { Draw } from '../draw.ts';
-import type { AtomicStep, AtomicVerb, FaultStep, Shape, TransactionStep } from '../plan.ts';
+import type { AtomicStep, AtomicVerb, FaultStep, Shape, PlannedTransaction } from '../plan.ts';
 
 export interface AtomicPart {
   readonly shape: Pick<Shape, 'atomicKeys' | 'hasTransactions' | 'receiptMs'>;
-  readonly steps: readonly (AtomicStep | TransactionStep | FaultStep)[];
+  readonly steps: readonly (AtomicStep | PlannedTransaction | FaultStep)[];
 }
 
 /** The workloads for one key. Repeating a verb raises its weight. */

@@ -50,7 +50,7 @@ export class LockClient {
 
   private async acquire(turn: Turn, contender: string, ttlSeconds: number): Promise<Grant | undefined> {
     const { draw } = this;
-    const giveUpMs = this.nowMs + (draw.chance(this.workload.impatience) ? draw.scale(1, 2_000) : 60_000);
+    const giveUpMs = this.nowMs + (draw.chance(this.workload.giveUpChance) ? draw.scale(1, 2_000) : 60_000);
     const takesShortLease = draw.chance(0.5);
     let waitMs = draw.pick([0, 0, 5_000]);
     while (this.nowMs < giveUpMs) {

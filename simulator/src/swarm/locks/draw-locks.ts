@@ -15,7 +15,7 @@ export function drawLocks(draw: Draw, shape: Shape): LockWorkload | undefined {
     busyMs: BUSY_MS,
     clients: draw.pick([2, 3, 6, 12]),
     holdMsMax: draw.pick([150, 600, 4_000]),
-    impatience: draw.pick([0, 0.2, 0.8]),
+    giveUpChance: draw.pick([0, 0.2, 0.8]),
   };
 }
 

@@ -11,7 +11,7 @@ import {
 import { type KeyCommand, submit, transactionAnswerOf } from '../../scenarios/transactions/calls.ts';
 import { type AtomicCalls, failureName } from '../atomic/calls.ts';
 import type { ClientsOptions } from '../operation.ts';
-import type { TransactionStep } from '../plan.ts';
+import type { PlannedTransaction } from '../plan.ts';
 import { Fence, type Ownership } from './fence.ts';
 import { ACCOUNTS, balanceOf, LOCK } from './keys.ts';
 import { partsOf, READING } from './parts.ts';
@@ -20,7 +20,7 @@ type Done = (answer: TransactionAnswer) => void;
 
 /** A request, which a client may send several times. */
 interface Call {
-  readonly step: TransactionStep;
+  readonly step: PlannedTransaction;
   readonly transaction: Transaction;
   /** Its check is the last operation, and is not part of the history. */
   readonly lock: { readonly ownership: Ownership; readonly onCommit: (revision: bigint) => void } | undefined;
@@ -45,7 +45,7 @@ export class TransactionClients {
     this.fence = new Fence(options, this.ledgerOf(LOCK));
   }
 
-  act(step: TransactionStep, done: Done = () => undefined): void {
+  act(step: PlannedTransaction, done: Done = () => undefined): void {
     const { fence } = this;
     const { verb, id, writer } = step;
     const via = this.coordinator(step.via);
@@ -64,7 +64,7 @@ export class TransactionClients {
     } else this.perform(step, partsOf(verb, step, []), done);
   }
 
-  private perform(step: TransactionStep, parts: readonly Part[], done: Done, ownership?: Ownership): void {
+  private perform(step: PlannedTransaction, parts: readonly Part[], done: Done, ownership?: Ownership): void {
     const name = `w${step.writer + 1}'s ${step.verb} ${step.id}`;
     const lock = ownership && { ownership, onCommit: this.fence.onSent(name, ownership) };
     const call = { step, transaction: { name, parts, attempts: [] }, lock };
@@ -85,7 +85,7 @@ export class TransactionClients {
   }
 
   /** The read races the apply of its key. */
-  private readBack(step: TransactionStep, parts: readonly Part[]): void {
+  private readBack(step: PlannedTransaction, parts: readonly Part[]): void {
     const last = parts.slice(-1).map(({ key }) => ({ key, command: undefined }));
     this.perform(
       { ...step, verb: 'read', via: step.via + 1, retries: 0, readsBack: false },

@@ -7,7 +7,14 @@ import {
 } from '../atomic/draw-atomic.ts';
 import { COORDINATOR_NAMES } from '../../world/zones.ts';
 import { Draw } from '../draw.ts';
-import type { AtomicStep, AtomicVerb, FaultStep, Shape, TransactionStep, TransactionVerb } from '../plan.ts';
+import type {
+  AtomicStep,
+  AtomicVerb,
+  FaultStep,
+  Shape,
+  PlannedTransaction,
+  TransactionVerb,
+} from '../plan.ts';
 import { ACCOUNTS, LOCK, NAMES } from './keys.ts';
 
 /** Every seed from this one on has transactions. */
@@ -32,7 +39,7 @@ const MIXES: readonly Mix[] = [
   { keys: NAMES, verbs: ['acquire', 'renew', 'release', 'fenced', 'fenced', 'fenced'], alone: ['get'] },
 ];
 
-type Unnumbered = Omit<TransactionStep, 'id'> | Omit<AtomicStep, 'id'> | FaultStep;
+type Unnumbered = Omit<PlannedTransaction, 'id'> | Omit<AtomicStep, 'id'> | FaultStep;
 
 /**
  * Draws transactions, and operations on their single keys. As in `drawAtomic`, a thin stream meets all of the plan's
@@ -124,7 +131,7 @@ export function drawTransactions(
 }
 
 /** A pause of over half a second lets others settle the transaction before its coordinator goes on. */
-function drawInterruption(draw: Draw, { atMs, via }: Omit<TransactionStep, 'id'>): FaultStep {
+function drawInterruption(draw: Draw, { atMs, via }: Omit<PlannedTransaction, 'id'>): FaultStep {
   return {
     kind: 'fault',
     atMs: atMs + draw.scale(1, 40),

@@ -2,7 +2,7 @@ import { must, unreachable } from '@circlet/shared/assert.ts';
 import type { Answer } from '../../checks/atomic/history.ts';
 import type { Command } from '../../checks/atomic/model.ts';
 import type { Part } from '../../checks/transactions/history.ts';
-import type { LockVerb, TransactionStep, TransactionVerb } from '../plan.ts';
+import type { LockVerb, PlannedTransaction, TransactionVerb } from '../plan.ts';
 import { balanceOf, NAMES } from './keys.ts';
 
 const OVERDRAFT_MAX = 100;
@@ -13,7 +13,7 @@ export const READING: ReadonlySet<TransactionVerb> = new Set(['close', 'skew']);
 /** Returns the operations of a step, given what it has `read`. Its id goes into each value, which makes that unique. */
 export function partsOf(
   verb: Exclude<TransactionVerb, LockVerb>,
-  { id, atomicKeys, ttlSeconds }: TransactionStep,
+  { id, atomicKeys, ttlSeconds }: PlannedTransaction,
   read: readonly Answer[],
 ): readonly Part[] {
   const onKeys = (...commands: Part['command'][]) =>

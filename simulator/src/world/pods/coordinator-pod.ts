@@ -1,7 +1,7 @@
 import { Admission } from '@circlet/coordinator/core/admission/admission.ts';
 import type { CoordinatorResponse } from '@circlet/coordinator/core/responses.ts';
 import { Coordinator, type CoordinatorEvent } from '@circlet/coordinator/core/coordinator.ts';
-import type { CoordinatorTimer } from '@circlet/coordinator/core/step.ts';
+import type { CoordinatorTimer } from '@circlet/coordinator/core/cycle.ts';
 import { Host } from '@circlet/shared/host/host.ts';
 import { SIBLINGS_DEFAULT_MAX } from '@circlet/shared/protocol/limits.ts';
 import type { Process } from '../process.ts';

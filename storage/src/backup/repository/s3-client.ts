@@ -18,11 +18,11 @@ type Provider = ReturnType<typeof fromHttp>;
 export interface Connection {
   readonly client: S3Client;
   /** Bears a longer silence, because some stores send nothing while they join the parts of an upload. */
-  readonly patientClient: S3Client;
+  readonly slowClient: S3Client;
   readonly hasAnswered: () => boolean;
 }
 
-const PATIENCE_FACTOR = 4;
+const SLOW_TIMEOUT_FACTOR = 4;
 const REGION = /^[a-z\d]+(-[a-z\d]+)*$/i;
 
 /** The requests that have another name in a policy. */
@@ -65,7 +65,7 @@ export function connectionOf(env: NodeJS.ProcessEnv, idleMs: number): Connection
   };
   return {
     client: clientWith(idleMs),
-    patientClient: clientWith(PATIENCE_FACTOR * idleMs),
+    slowClient: clientWith(SLOW_TIMEOUT_FACTOR * idleMs),
     hasAnswered: () => answered.has(env),
   };
 }

@@ -56,7 +56,7 @@ export async function* partsOf(
 /** Stores the parts of one object: a single part with one request, and several as a multipart upload. */
 export class Upload {
   readonly #client: S3Client;
-  readonly #patientClient: S3Client;
+  readonly #slowClient: S3Client;
   readonly #retrier: Retrier;
   readonly #object: { readonly Bucket: string; readonly Key: string };
   readonly #options: { readonly abortSignal?: AbortSignal };
@@ -67,14 +67,14 @@ export class Upload {
   #id: string | undefined;
 
   constructor(
-    { client, patientClient }: Connection,
+    { client, slowClient }: Connection,
     retrier: Retrier,
     Bucket: string,
     Key: string,
     signal?: AbortSignal,
   ) {
     this.#client = client;
-    this.#patientClient = patientClient;
+    this.#slowClient = slowClient;
     this.#retrier = retrier;
     this.#object = { Bucket, Key };
     this.#options = signal === undefined ? {} : { abortSignal: signal };
@@ -137,7 +137,7 @@ export class Upload {
       throw new Failure('the store lost a part of the upload');
     const input = { ...this.#object, UploadId: this.#id, MultipartUpload: { Parts: this.#parts } };
     await this.#publish(async () => {
-      const result = await this.#patientClient.send(new CompleteMultipartUploadCommand(input), this.#options);
+      const result = await this.#slowClient.send(new CompleteMultipartUploadCommand(input), this.#options);
       // The SDK overlooks an error in the body of a 200 if white space follows it.
       if (result.ETag === undefined) throw new Failure('the store did not complete the upload', true);
       return result;

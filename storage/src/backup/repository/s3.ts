@@ -91,7 +91,7 @@ class S3Repository implements Repository {
     for await (const chunk of this.#download(path)) yield chunk;
   }
 
-  /** A slow consumer lets the connection time out too. That costs only a new request, since progress renews the patience. */
+  /** A slow consumer lets the connection time out too. That costs only a new request, since progress resets the count of retries. */
   async *#download(path: string): AsyncIterable<Uint8Array> {
     const Key = this.#keyOf('read', path);
     let first: { readonly etag: string; readonly bytes: number | undefined } | undefined;

@@ -4,7 +4,7 @@ import { addressOf, type FrameHeader } from '@circlet/shared/protocol/frame.ts';
 import type { MessageOf } from '@circlet/shared/protocol/message.ts';
 import { isPage } from '@circlet/shared/protocol/state-part.ts';
 import type { Ring } from '@circlet/shared/ring/topology.ts';
-import { log, send, toPeer, type Step } from '../effects.ts';
+import { log, send, toPeer, type Cycle } from '../effects.ts';
 import type { Pruner } from '../reaping/pruner.ts';
 import type { Replicas } from '../replica/replicas.ts';
 import { RING_END, type ScanResult, type Store } from '../store/store.ts';
@@ -54,7 +54,7 @@ export interface AntiEntropyOptions {
 export interface ExchangeObserver {
   onCorruptRow(prefix: number, nowMs: number): void;
   /** A page of the response to a numbered `rowsRequest` has been merged whole. */
-  onRequestedRows(step: Step, from: string, page: MessageOf<'rowsResponse'>): void;
+  onRequestedRows(cycle: Cycle, from: string, page: MessageOf<'rowsResponse'>): void;
 }
 
 /** The state that belongs to one topology. */
@@ -140,28 +140,28 @@ export class AntiEntropy {
   }
 
   /** Runs once a second while the node is ready. */
-  tick(step: Step, isAlive: (name: string) => boolean): void {
+  tick(cycle: Cycle, isAlive: (name: string) => boolean): void {
     const { state } = this;
     const { repair } = this.options;
     if (state === undefined) return;
-    state.exchange.tick(step);
+    state.exchange.tick(cycle);
     if (repair === undefined) {
       // This node still responds to its peers.
-      this.scheduleSlice(step, state);
+      this.scheduleSlice(cycle, state);
       return;
     }
-    const { monoMs } = step.now;
+    const { monoMs } = cycle.now;
     this.nextRoundMs ??= monoMs + repair.everyMs * this.firstRoundFraction;
     if (monoMs >= this.nextRoundMs) {
       // After a pause, run one round rather than every missed one.
       this.nextRoundMs = Math.max(this.nextRoundMs + repair.everyMs, monoMs);
-      this.beginRound(step, state, isAlive);
+      this.beginRound(cycle, state, isAlive);
     }
-    this.scheduleSlice(step, state);
+    this.scheduleSlice(cycle, state);
   }
 
   /** Handles a message from a member. Throws {@link DecodeError} before changing anything. */
-  receive(step: Step, from: FrameHeader, message: AntiEntropyMessage): void {
+  receive(cycle: Cycle, from: FrameHeader, message: AntiEntropyMessage): void {
     const { state } = this;
     if (state === undefined) return;
     const peer = from.name;
@@ -178,15 +178,15 @@ export class AntiEntropy {
     // The sender tries again, as after a lost frame.
     if (isPush && state.inbox.isFull) return;
     if (message.kind === 'rowsResponse' && !isPush) {
-      this.mergeRows(step, peer, state, message);
+      this.mergeRows(cycle, peer, state, message);
     } else if (message.kind === 'rowsResponse') {
-      state.inbox.add(step, message.entries, (later, entries) => {
+      state.inbox.add(cycle, message.entries, (later, entries) => {
         this.mergeRows(later, peer, state, { ...message, entries });
         this.scheduleSlice(later, state);
       });
     } else if (message.kind === 'pushRequest') {
       // The grant queues behind the rows that were pushed before, so they are committed by the time that it is sent.
-      state.inbox.add(step, [], (later) => {
+      state.inbox.add(cycle, [], (later) => {
         const room = this.options.store.hasRoomFor('copies')
           ? windowAmong(state.ring.topology.members.length)
           : 0;
@@ -207,20 +207,20 @@ export class AntiEntropy {
           more: message.id === 0,
         });
       else if (message.kind === 'treeRoots')
-        exchange.add({ kind: 'round', peer, roots: message.roots, sinceMs: step.now.monoMs });
-      else exchange.add({ kind: 'compare', peer, message, sinceMs: step.now.monoMs });
+        exchange.add({ kind: 'round', peer, roots: message.roots, sinceMs: cycle.now.monoMs });
+      else exchange.add({ kind: 'compare', peer, message, sinceMs: cycle.now.monoMs });
     }
-    this.scheduleSlice(step, state);
+    this.scheduleSlice(cycle, state);
   }
 
   private beginRound(
-    step: Step,
+    cycle: Cycle,
     { ring, exchange }: TopologyState,
     isAlive: (name: string) => boolean,
   ): void {
     const { name, store } = this.options;
     if (!this.pruner.isDone || !store.hasRoomFor('copies')) return;
-    const { monoMs } = step.now;
+    const { monoMs } = cycle.now;
     const peers = ring.topology.members.map((member) => member.name);
     const others = peers.filter((peer) => peer !== name && isAlive(peer) && exchange.sharesVnodesWith(peer));
     const sinceMs = (peer: string) => this.lastRoundMs.get(peer) ?? 0;
@@ -231,12 +231,12 @@ export class AntiEntropy {
     // everything.
     this.lastRoundMs.set(peer, monoMs);
     const roots = exchange.rootsFor(peer, monoMs);
-    if (roots !== undefined) step.effects.push(toPeer(peer, roots));
+    if (roots !== undefined) cycle.effects.push(toPeer(peer, roots));
   }
 
-  private scheduleSlice(step: Step, state: TopologyState): void {
+  private scheduleSlice(cycle: Cycle, state: TopologyState): void {
     if (!this.isBusy(state)) return;
-    this.runner.repeat(step, 'anti_entropy', (later, size) =>
+    this.runner.repeat(cycle, 'anti_entropy', (later, size) =>
       this.isBusy(state) ? state.exchange.runSlice(later, size) : undefined,
     );
   }
@@ -247,17 +247,17 @@ export class AntiEntropy {
   }
 
   /** Adds the next rows to the trees, and returns them. */
-  buildTrees(step: Step, size: SliceSize): ScanResult | undefined {
+  buildTrees(cycle: Cycle, size: SliceSize): ScanResult | undefined {
     if (this.state === undefined) return undefined;
     const entries = this.state.trees.build(size.rows, size.bytes);
     if (this.areTreesBuilt)
-      step.effects.push(log('info', 'trees_built', { rows: this.options.store.count('rows') }));
+      cycle.effects.push(log('info', 'trees_built', { rows: this.options.store.count('rows') }));
     return { entries, isAll: this.areTreesBuilt };
   }
 
   /** Merges rows from another owner, and sends back those of which this node has more. */
   private mergeRows(
-    step: Step,
+    cycle: Cycle,
     from: string,
     { exchange }: TopologyState,
     message: MessageOf<'rowsResponse'>,
@@ -265,20 +265,20 @@ export class AntiEntropy {
     const { store } = this.options;
     // The repair of a corrupt row takes the place of that row, and a move may be waiting for it.
     if (message.requestId === 0 ? !store.hasRoomFor('copies') : store.readOnly) return;
-    const merged = this.replicas.mergeFromPeer(step, from, message.entries);
+    const merged = this.replicas.mergeFromPeer(cycle, from, message.entries);
     if (merged === undefined) return;
-    for (const { prefix, isNew } of merged) exchange.onRow(prefix, step.now.monoMs, isNew);
+    for (const { prefix, isNew } of merged) exchange.onRow(prefix, cycle.now.monoMs, isNew);
     for (const { entry, prefix, isNew } of merged)
       if (!isNew && entry.parts === 1) exchange.markCovered(prefix, entry.digest);
     const repaired = merged.filter(({ isNew }) => isNew).length;
     this.stats.repaired += repaired;
-    if (repaired > 0) step.effects.push(log('debug', 'rows_repaired', { rows: repaired, from }));
+    if (repaired > 0) cycle.effects.push(log('debug', 'rows_repaired', { rows: repaired, from }));
     const isAheadOfPeer = ({ entry, digest }: (typeof merged)[number]) =>
       entry.part === entry.parts - 1 && digest !== entry.digest;
     const ahead = message.more ? merged.filter(isAheadOfPeer).map(({ prefix }) => prefix) : [];
     if (ahead.length > 0) exchange.add({ kind: 'send', peer: from, id: 0, prefixes: ahead, more: false });
     if (message.requestId !== 0 && merged.length === message.entries.length)
-      this.observer.onRequestedRows(step, from, message);
+      this.observer.onRequestedRows(cycle, from, message);
   }
 }
 

@@ -2,7 +2,7 @@ import { fullHash } from '@circlet/shared/merkle/hash.ts';
 import { wholeVnode } from '@circlet/shared/merkle/range.ts';
 import { positionOf, prefixOf } from '@circlet/shared/ring/position.ts';
 import { beforeEach, describe, expect, it } from 'vitest';
-import type { Step } from '../effects.ts';
+import type { Cycle } from '../effects.ts';
 import { MemoryStore } from '../store/memory-store.ts';
 import { ringOf } from '../../../testing/ring.ts';
 import { fill, keysOf, stateOfBytes } from '../../../testing/rows.ts';
@@ -17,7 +17,7 @@ describe('Merkle exchange tasks', () => {
   let store: MemoryStore;
   let trees: Trees;
   let exchange: MerkleExchange;
-  let step: Step;
+  let cycle: Cycle;
 
   beforeEach(() => {
     store = new MemoryStore();
@@ -27,16 +27,16 @@ describe('Merkle exchange tasks', () => {
     const credits = new PushCredits();
     credits.onGrant('b', Number.MAX_SAFE_INTEGER);
     exchange = new MerkleExchange('a', store, credits, RING, trees, () => undefined);
-    step = { now: { monoMs: 1_000, wallMs: 1_000 }, effects: [] };
+    cycle = { now: { monoMs: 1_000, wallMs: 1_000 }, effects: [] };
   });
 
   /** Returns the rows that the slice was charged. */
-  const runSlice = (rows = 512): number => exchange.runSlice(step, { rows, bytes: 512 * 1024 }).rows;
+  const runSlice = (rows = 512): number => exchange.runSlice(cycle, { rows, bytes: 512 * 1024 }).rows;
 
   const round = (peer: string, hashOf: (vnode: number) => string) => ({
     kind: 'round' as const,
     peer,
-    sinceMs: step.now.monoMs,
+    sinceMs: cycle.now.monoMs,
     roots: Array.from({ length: RING.vnodes }, (_, vnode) => ({ vnode, hash: hashOf(vnode) })),
   });
   const ours = (vnode: number) => fullHash(trees.hash(wholeVnode(vnode)));
@@ -82,7 +82,7 @@ describe('Merkle exchange tasks', () => {
     let parts = 0;
     for (; exchange.isBusy; parts++) runSlice(30);
     expect(parts).toBeGreaterThan(2);
-    const described = step.effects.map((effect) => (effect.kind === 'send' ? effect.message : undefined));
+    const described = cycle.effects.map((effect) => (effect.kind === 'send' ? effect.message : undefined));
     expect(described.map((each) => each?.kind === 'treeRows' || each?.kind === 'treeNodes')).toEqual(
       task.roots.map(() => true),
     );
@@ -93,9 +93,9 @@ describe('Merkle exchange tasks', () => {
     const prefixes = KEYS.slice(0, 60).map((key) => prefixOf(positionOf(key)));
     exchange.add({ kind: 'send', peer: 'b', id: 0, prefixes, more: false });
     const sent: number[] = [];
-    for (; exchange.isBusy; step.effects.length = 0) {
+    for (; exchange.isBusy; cycle.effects.length = 0) {
       runSlice();
-      const messages = step.effects.map((effect) => (effect.kind === 'send' ? effect.message : undefined));
+      const messages = cycle.effects.map((effect) => (effect.kind === 'send' ? effect.message : undefined));
       sent.push(
         messages.reduce((sum, each) => sum + (each?.kind === 'rowsResponse' ? each.entries.length : 0), 0),
       );

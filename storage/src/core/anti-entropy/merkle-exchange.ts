@@ -25,7 +25,7 @@ import { STATE_PART_BYTES_MAX } from '@circlet/shared/protocol/limits.ts';
 import type { MessageOf } from '@circlet/shared/protocol/message.ts';
 import type { WireStatePart } from '@circlet/shared/protocol/state-part.ts';
 import { RESTORED_DISK, type Ring } from '@circlet/shared/ring/topology.ts';
-import { toPeer, type Step } from '../effects.ts';
+import { toPeer, type Cycle } from '../effects.ts';
 import { paginate, partBytes } from '../transfer/state-parts.ts';
 import { type Entry, type Store, valueBytes } from '../store/store.ts';
 import { BYTES_PER_ROW } from '../background/budget.ts';
@@ -140,11 +140,11 @@ export class MerkleExchange {
   }
 
   /** Runs tasks until they have used up `size`. */
-  runSlice(step: Step, size: SliceSize): Work {
+  runSlice(cycle: Cycle, size: SliceSize): Work {
     this.left = { ...size };
-    while (this.isBusy && !this.isSpent) this.runTask(step);
+    while (this.isBusy && !this.isSpent) this.runTask(cycle);
     // The request follows the pushed rows, so the peer answers it when it has stored them.
-    for (const peer of this.receivers) this.credits.request(step, peer);
+    for (const peer of this.receivers) this.credits.request(cycle, peer);
     this.receivers.clear();
     return { rows: size.rows - this.left.rows, bytes: 0, transferred: size.bytes - this.left.bytes };
   }
@@ -158,15 +158,15 @@ export class MerkleExchange {
   }
 
   /** Runs once a second, because a request for credit or its grant may have been lost. */
-  tick(step: Step): void {
+  tick(cycle: Cycle): void {
     for (const peer of this.tasks.parkedPeers) {
-      if (this.credits.keepWaiting(step, peer)) this.resume(peer);
+      if (this.credits.keepWaiting(cycle, peer)) this.resume(peer);
       else this.drop(peer);
     }
   }
 
   /** Runs the newest task, or its next part. */
-  private runTask(step: Step): void {
+  private runTask(cycle: Cycle): void {
     const task = this.tasks.next();
     if (task === undefined) return;
     if (isPush(task)) {
@@ -179,16 +179,16 @@ export class MerkleExchange {
     this.left.rows--;
     switch (task.kind) {
       case 'round':
-        this.compareRoots(step, task);
+        this.compareRoots(cycle, task);
         break;
       case 'compare':
-        this.compare(step, task);
+        this.compare(cycle, task);
         break;
       case 'reconcile':
-        this.reconcile(step, task);
+        this.reconcile(cycle, task);
         break;
       case 'send':
-        this.sendRequested(step, task);
+        this.sendRequested(cycle, task);
         break;
       default:
         unreachable(task);
@@ -241,20 +241,20 @@ export class MerkleExchange {
     return prefixesOf(range, this.ring.vnodes)[0];
   }
 
-  private send(step: Step, peer: string, message: OutboundMessage): void {
+  private send(cycle: Cycle, peer: string, message: OutboundMessage): void {
     this.left.bytes -= sizeOf(message);
-    step.effects.push(toPeer(peer, message));
+    cycle.effects.push(toPeer(peer, message));
   }
 
   // ---- descending the trees ----
 
-  private compare(step: Step, { peer, message, sinceMs }: CompareTask): void {
+  private compare(cycle: Cycle, { peer, message, sinceMs }: CompareTask): void {
     const { vnode, level, index } = message;
     if (!this.canCompare(vnode, peer)) return;
-    this.lastActiveMs.set(vnode, step.now.monoMs);
+    this.lastActiveMs.set(vnode, cycle.now.monoMs);
     const range = { vnode, level, index };
     if (message.kind === 'treeNodes') {
-      this.compareNodes(step, peer, range, message);
+      this.compareNodes(cycle, peer, range, message);
     } else if (!message.full || message.rows.length > 0) {
       const theirs = new Map(message.rows.map(({ offset, ...listed }) => [offset, listed]));
       this.add({
@@ -269,55 +269,55 @@ export class MerkleExchange {
     }
   }
 
-  private compareRoots(step: Step, round: RoundTask): void {
+  private compareRoots(cycle: Cycle, round: RoundTask): void {
     const { peer, roots } = round;
     // The round may have waited behind the very transfer that filled the peer's empty vnode.
-    const isStale = step.now.monoMs - round.sinceMs > STALE_MS;
+    const isStale = cycle.now.monoMs - round.sinceMs > STALE_MS;
     for (const [i, { vnode, hash }] of roots.entries()) {
       if (this.isSpent && i > 0) {
         this.add({ ...round, roots: roots.slice(i) });
         return;
       }
       this.left.rows--;
-      if (!this.canCompare(vnode, peer) || this.mustDefer(vnode, `from ${peer}`, step.now.monoMs)) continue;
+      if (!this.canCompare(vnode, peer) || this.mustDefer(vnode, `from ${peer}`, cycle.now.monoMs)) continue;
       const ours = this.trees.hash(wholeVnode(vnode));
       if (hash === fullHash(ours)) continue;
-      this.lastActiveMs.set(vnode, step.now.monoMs);
-      this.describe(step, peer, wholeVnode(vnode), ours, hash === EMPTY_FULL_HASH && !isStale);
+      this.lastActiveMs.set(vnode, cycle.now.monoMs);
+      this.describe(cycle, peer, wholeVnode(vnode), ours, hash === EMPTY_FULL_HASH && !isStale);
     }
   }
 
-  private compareNodes(step: Step, peer: string, range: Range, { hashes, full }: TreeNodes): void {
+  private compareNodes(cycle: Cycle, peer: string, range: Range, { hashes, full }: TreeNodes): void {
     this.childrenOf(range).forEach((ours, child) => {
       const theirs = hashes[child] ?? EMPTY_SHORT_HASH;
       if (theirs === shortHash(ours)) return;
-      if (!full) this.describe(step, peer, childOf(range, child), ours, theirs === EMPTY_SHORT_HASH);
-      else if (theirs !== EMPTY_SHORT_HASH) this.inquire(step, peer, childOf(range, child), ours);
+      if (!full) this.describe(cycle, peer, childOf(range, child), ours, theirs === EMPTY_SHORT_HASH);
+      else if (theirs !== EMPTY_SHORT_HASH) this.inquire(cycle, peer, childOf(range, child), ours);
     });
   }
 
   /** Prompts a peer with a full disk to list a range, or to send all of it if this node has nothing there. */
-  private inquire(step: Step, peer: string, range: Range, ours: Words128): void {
-    if (isEmptyHash(ours) || range.level === LEVEL_MAX) this.sendRows(step, peer, range, []);
-    else this.sendNodes(step, peer, range);
+  private inquire(cycle: Cycle, peer: string, range: Range, ours: Words128): void {
+    if (isEmptyHash(ours) || range.level === LEVEL_MAX) this.sendRows(cycle, peer, range, []);
+    else this.sendNodes(cycle, peer, range);
   }
 
-  private sendNodes(step: Step, peer: string, range: Range): void {
+  private sendNodes(cycle: Cycle, peer: string, range: Range): void {
     const hashes = this.childrenOf(range).map(shortHash);
-    this.send(step, peer, { kind: 'treeNodes', ...range, full: !this.store.hasRoomFor('copies'), hashes });
+    this.send(cycle, peer, { kind: 'treeNodes', ...range, full: !this.store.hasRoomFor('copies'), hashes });
   }
 
-  private sendRows(step: Step, peer: string, range: Range, rows: MessageOf<'treeRows'>['rows']): void {
-    this.send(step, peer, { kind: 'treeRows', ...range, full: !this.store.hasRoomFor('copies'), rows });
+  private sendRows(cycle: Cycle, peer: string, range: Range, rows: MessageOf<'treeRows'>['rows']): void {
+    this.send(cycle, peer, { kind: 'treeRows', ...range, full: !this.store.hasRoomFor('copies'), rows });
   }
 
   /**
    * Describes a range that differs: lists its rows if they are few, and otherwise sends its children's
    * hashes.
    */
-  private describe(step: Step, peer: string, range: Range, ours: Words128, isEmptyThere: boolean): void {
+  private describe(cycle: Cycle, peer: string, range: Range, ours: Words128, isEmptyThere: boolean): void {
     if (isEmptyHash(ours)) {
-      if (this.store.hasRoomFor('copies')) this.sendRows(step, peer, range, []);
+      if (this.store.hasRoomFor('copies')) this.sendRows(cycle, peer, range, []);
       return;
     }
     if (isEmptyThere || range.level === LEVEL_MAX) {
@@ -328,13 +328,13 @@ export class MerkleExchange {
         theirs: new Map(),
         full: false,
         from: this.firstOf(range),
-        sinceMs: step.now.monoMs,
+        sinceMs: cycle.now.monoMs,
       });
       return;
     }
     const rows = this.fewRowsIn(range);
     if (rows === undefined) {
-      this.sendNodes(step, peer, range);
+      this.sendNodes(cycle, peer, range);
       return;
     }
     const first = this.firstOf(range);
@@ -343,7 +343,7 @@ export class MerkleExchange {
       hash: shortHash(position.hash),
       dots: dotsIn(position),
     }));
-    this.sendRows(step, peer, range, listed);
+    this.sendRows(cycle, peer, range, listed);
   }
 
   /** Returns the rows of a range, or undefined if they are too many or too large to list. */
@@ -379,32 +379,32 @@ export class MerkleExchange {
    * Charges rows to the budget and reports corrupt ones. A corrupt row is in the tree but cannot be sent, so
    * until the scrub found it, it would cause the same exchange in every round and crowd out others.
    */
-  private charge(step: Step, entries: readonly Entry[]): void {
+  private charge(cycle: Cycle, entries: readonly Entry[]): void {
     this.countRead(entries);
-    for (const { kind, at } of entries) if (kind === 'corrupt') this.onCorrupt(at.prefix, step.now.monoMs);
+    for (const { kind, at } of entries) if (kind === 'corrupt') this.onCorrupt(at.prefix, cycle.now.monoMs);
   }
 
   /** Sends the rows that the peer lacks or has differently, then requests those that only the peer has. */
-  private reconcile(step: Step, task: ReconcileTask): void {
+  private reconcile(cycle: Cycle, task: ReconcileTask): void {
     const { peer, range, theirs } = task;
     if (!this.canCompare(range.vnode, peer)) return;
-    this.lastActiveMs.set(range.vnode, step.now.monoMs);
+    this.lastActiveMs.set(range.vnode, cycle.now.monoMs);
     const [first, end] = prefixesOf(range, this.ring.vnodes);
-    const isStale = !task.full && task.from === first && step.now.monoMs - task.sinceMs > STALE_MS;
+    const isStale = !task.full && task.from === first && cycle.now.monoMs - task.sinceMs > STALE_MS;
     if (isStale && range.level <= TREE_DEPTH) {
       // Another owner may have sent the peer the whole range in the meantime.
-      this.describe(step, peer, range, this.trees.hash(range), false);
+      this.describe(cycle, peer, range, this.trees.hash(range), false);
       return;
     }
     const entries = Math.max(1, Math.min(Math.floor(this.left.rows), ROWS_PER_TASK));
     const span = scanRange(this.store, task.from, end, { entries, bytes: this.bytesFor(task) });
-    for (const position of span.positions) this.charge(step, position.entries);
-    const from = this.sendDiffering(step, task, span);
+    for (const position of span.positions) this.charge(cycle, position.entries);
+    const from = this.sendDiffering(cycle, task, span);
     if (from < end) {
       this.add({ ...task, from });
     } else if (theirs.size > 0) {
       const prefixes = [...theirs.keys()].map((offset) => first + offset);
-      this.send(step, peer, { kind: 'rowsRequest', id: 0, prefixes });
+      this.send(cycle, peer, { kind: 'rowsRequest', id: 0, prefixes });
     }
   }
 
@@ -414,7 +414,7 @@ export class MerkleExchange {
   }
 
   /** Sends about one frame of differing rows. Returns the next position to examine. */
-  private sendDiffering(step: Step, task: ReconcileTask, span: KeyRange): number {
+  private sendDiffering(cycle: Cycle, task: ReconcileTask, span: KeyRange): number {
     const { peer, range, theirs, full } = task;
     const bytesMax = this.bytesFor(task);
     const first = this.firstOf(range);
@@ -448,20 +448,21 @@ export class MerkleExchange {
       (peerRow === undefined ? missing : other).push(...parts);
       for (const part of parts) bytes += partBytes(part);
     }
-    this.pushRows(step, peer, missing, false);
-    this.pushRows(step, peer, other, true);
+    this.pushRows(cycle, peer, missing, false);
+    this.pushRows(cycle, peer, other, true);
     return reached;
   }
 
-  private pushRows(step: Step, peer: string, entries: readonly WireStatePart[], more: boolean): void {
+  private pushRows(cycle: Cycle, peer: string, entries: readonly WireStatePart[], more: boolean): void {
     if (entries.length === 0) return;
     // The peer does not reassemble pushed rows, so each page stands alone.
     const header = { requestId: 0, page: 0, pages: 1, more: more && this.store.hasRoomFor('copies') };
-    for (const page of paginate(entries)) this.send(step, peer, { kind: 'rowsResponse', ...page, ...header });
+    for (const page of paginate(entries))
+      this.send(cycle, peer, { kind: 'rowsResponse', ...page, ...header });
     for (const entry of entries) this.credits.spend(peer, partBytes(entry));
   }
 
-  private sendRequested(step: Step, task: SendTask): void {
+  private sendRequested(cycle: Cycle, task: SendTask): void {
     const { peer, id } = task;
     const entries: WireStatePart[] = [];
     let bytes = 0;
@@ -470,7 +471,7 @@ export class MerkleExchange {
       if (bytes > this.bytesFor(task) || (done > 0 && this.isSpent)) break;
       const rows = rowsAt(this.store, prefix);
       this.left.rows--;
-      this.charge(step, rows);
+      this.charge(cycle, rows);
       const parts = partsOfEntries(rows);
       entries.push(...parts);
       for (const part of parts) bytes += partBytes(part);
@@ -478,10 +479,10 @@ export class MerkleExchange {
     }
     const later = task.prefixes.slice(done);
     if (id === 0) {
-      this.pushRows(step, peer, entries, task.more);
+      this.pushRows(cycle, peer, entries, task.more);
     } else {
       for (const page of paginate(entries))
-        this.send(step, peer, { kind: 'rowsResponse', requestId: id, more: false, ...page });
+        this.send(cycle, peer, { kind: 'rowsResponse', requestId: id, more: false, ...page });
     }
     if (later.length > 0) this.add({ ...task, prefixes: later });
   }

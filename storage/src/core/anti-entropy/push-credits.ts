@@ -1,4 +1,4 @@
-import { type Step, toPeer } from '../effects.ts';
+import { type Cycle, toPeer } from '../effects.ts';
 
 /**
  * The sender's side of flow control for pushed rows (`pushRequest` and `pushGrant` in
@@ -33,18 +33,18 @@ export class PushCredits {
   }
 
   /** Requests credit, unless nothing was pushed since the last request. */
-  request(step: Step, peer: string): void {
+  request(cycle: Cycle, peer: string): void {
     const link = this.link(peer);
-    if (link.requestedAt !== link.pushed) this.repeatRequest(step, peer);
+    if (link.requestedAt !== link.pushed) this.repeatRequest(cycle, peer);
   }
 
   /**
    * Runs once a second for a peer whose pushes wait for credit. Returns false when they should be given up, as for
    * a full disk: waiting pushes keep other peers from comparing the same vnodes.
    */
-  keepWaiting(step: Step, peer: string): boolean {
+  keepWaiting(cycle: Cycle, peer: string): boolean {
     const link = this.link(peer);
-    this.repeatRequest(step, peer);
+    this.repeatRequest(cycle, peer);
     link.waitedSeconds++;
     if (link.hasGranted) return link.waitedSeconds % WAIT_SECONDS_MAX !== 0;
     // An earlier release skips the request. It drops what it cannot take, and a later round sends that again.
@@ -52,10 +52,10 @@ export class PushCredits {
     return true;
   }
 
-  private repeatRequest(step: Step, peer: string): void {
+  private repeatRequest(cycle: Cycle, peer: string): void {
     const link = this.link(peer);
     link.requestedAt = link.pushed;
-    step.effects.push(toPeer(peer, { kind: 'pushRequest', pushed: link.pushed }));
+    cycle.effects.push(toPeer(peer, { kind: 'pushRequest', pushed: link.pushed }));
   }
 
   private link(peer: string): Link {

@@ -10,7 +10,7 @@ import { type Entry, justBefore, type Locator, RING_END, shareUpTo, type Store }
 import { readTrees, writeTrees } from '../store/trees-record.ts';
 
 /**
- * The in-memory Merkle trees of all vnodes. Every row write updates them in the same step.
+ * The in-memory Merkle trees of all vnodes. Every row write updates them in the same cycle.
  *
  * A clean stop saves the trees. After any other exit they are rebuilt from the rows, in the background and in
  * ring order. A write behind the build cursor is applied at once; a write ahead of it is picked up by the
@@ -54,7 +54,7 @@ export class Trees {
     return level > TREE_DEPTH ? 0 : (this.trees.get(vnode)?.leavesWithRows(level, index) ?? 0);
   }
 
-  /** Applies a row write or deletion of the current step. */
+  /** Applies a row write or deletion of the current cycle. */
   changed(at: Locator, before: Row | undefined, after: Row | undefined): void {
     this.invalidateSaved();
     if (!this.isCounted(at)) return;

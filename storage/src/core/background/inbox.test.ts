@@ -1,9 +1,9 @@
 import { expect, it } from 'vitest';
-import type { Step } from '../effects.ts';
+import type { Cycle } from '../effects.ts';
 import { Inbox } from './inbox.ts';
 import type { Slice, Runner } from './runner.ts';
 
-const STEP: Step = { now: { monoMs: 0, wallMs: 0 }, effects: [] };
+const STEP: Cycle = { now: { monoMs: 0, wallMs: 0 }, effects: [] };
 
 function inboxWithSteps() {
   let job: Slice | undefined;

@@ -1,11 +1,11 @@
 import type { WireStatePart } from '@circlet/shared/protocol/state-part.ts';
-import type { Step } from '../effects.ts';
+import type { Cycle } from '../effects.ts';
 import { partBytes } from '../transfer/state-parts.ts';
 import type { JobName, SliceSize, Work } from './job.ts';
 import type { Runner } from './runner.ts';
 
 /** Handles the next entries of a message. It is called once even for a message without entries. */
-type OnEntries = (step: Step, entries: readonly WireStatePart[], isLast: boolean) => void;
+type OnEntries = (cycle: Cycle, entries: readonly WireStatePart[], isLast: boolean) => void;
 
 /**
  * Holds rows that peers have sent, and hands them on in order, in slices of the size that the {@link Runner} allows.
@@ -35,13 +35,13 @@ export class Inbox {
     return this.messages.some(({ from }) => from === peer);
   }
 
-  add(step: Step, entries: readonly WireStatePart[], onEntries: OnEntries, from = ''): void {
+  add(cycle: Cycle, entries: readonly WireStatePart[], onEntries: OnEntries, from = ''): void {
     for (const entry of entries) this.bytes += partBytes(entry);
     this.messages.push({ entries, onEntries, from });
-    this.runner.repeat(step, this.job, (later, size) => this.take(later, size));
+    this.runner.repeat(cycle, this.job, (later, size) => this.take(later, size));
   }
 
-  private take(step: Step, size: SliceSize): Work | undefined {
+  private take(cycle: Cycle, size: SliceSize): Work | undefined {
     if (this.messages.length === 0) return undefined;
     const work = { rows: 0, bytes: 0 };
     const hasRoom = () => work.rows < size.rows && work.bytes < size.bytes;
@@ -56,7 +56,7 @@ export class Inbox {
       message.entries = message.entries.slice(taken.length);
       const isLast = message.entries.length === 0;
       if (isLast) this.messages.shift();
-      message.onEntries(step, taken, isLast);
+      message.onEntries(cycle, taken, isLast);
     }
     this.bytes -= work.bytes;
     return { ...work, transferred: work.bytes };

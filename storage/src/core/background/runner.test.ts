@@ -1,5 +1,5 @@
 import { expect, it } from 'vitest';
-import type { Step } from '../effects.ts';
+import type { Cycle } from '../effects.ts';
 import { JOBS } from '../jobs.ts';
 import { BUDGET } from './budget.ts';
 import type { JobName } from './job.ts';
@@ -34,9 +34,9 @@ function run(names: readonly JobName[], changes: Partial<typeof USUAL> = {}) {
     const window = Math.floor(nowMs / 100);
     if (nowMs > 2_000) windows.set(window, (windows.get(window) ?? 0) + read + written);
   };
-  let step: Step = { now: { monoMs: 0, wallMs: 0 }, effects: [] };
+  let cycle: Cycle = { now: { monoMs: 0, wallMs: 0 }, effects: [] };
   for (const name of names)
-    runner.repeat(step, name, (_step, size) => {
+    runner.repeat(cycle, name, (_step, size) => {
       const { isWriting, isAppending, rows: layout } = JOBS[name];
       const rows = Math.min(size.rows, Math.ceil(size.bytes / rowBytes));
       const tookMs = rows * rowMs + (isWriting ? syncMs : 0);
@@ -48,18 +48,22 @@ function run(names: readonly JobName[], changes: Partial<typeof USUAL> = {}) {
       return { rows, bytes: rows * rowBytes, ...(name === 'sweep' && { rowsWritten: rows }) };
     });
   for (let timer = { id: 0, dueMs: 0 }; nowMs < 12_000; ) {
-    for (const effect of step.effects)
+    for (const effect of cycle.effects)
       if (effect.kind === 'schedule' && effect.timer.kind === 'job')
-        timer = { id: effect.timer.id, dueMs: step.now.monoMs + effect.afterMs };
+        timer = { id: effect.timer.id, dueMs: cycle.now.monoMs + effect.afterMs };
     nowMs = Math.max(nowMs + 0.001, Math.min(timer.dueMs, requestMs));
-    step = { now: { monoMs: nowMs, wallMs: 0 }, effects: [] };
+    cycle = { now: { monoMs: nowMs, wallMs: 0 }, effects: [] };
     const oldestMs = requestMs;
-    for (let batch = 0; batch < 25 && requestMs <= step.now.monoMs; batch++, requestMs += 1_000 / perSecond) {
-      runner.onRequest(step.now.monoMs);
+    for (
+      let batch = 0;
+      batch < 25 && requestMs <= cycle.now.monoMs;
+      batch++, requestMs += 1_000 / perSecond
+    ) {
+      runner.onRequest(cycle.now.monoMs);
       use(0, requestWrites);
       nowMs += 0.2;
     }
-    if (timer.dueMs <= step.now.monoMs) runner.onTimer(step, timer.id);
+    if (timer.dueMs <= cycle.now.monoMs) runner.onTimer(cycle, timer.id);
     if (nowMs > 2_000 && oldestMs < requestMs) waitMs = Math.max(waitMs, nowMs - oldestMs);
   }
   const peakIops = 10 * Math.max(...windows.values());
@@ -124,16 +128,16 @@ it('chores take few of the turns of a job that restores copies on a saturated no
 });
 
 it('writes pay for an overdue job that restores copies, within its rate limit', () => {
-  const step: Step = { now: { monoMs: 0, wallMs: 0 }, effects: [] };
+  const cycle: Cycle = { now: { monoMs: 0, wallMs: 0 }, effects: [] };
   const runner = new Runner(JOBS, { ...NO_LIMITS, transfer: 1 }, undefined);
   const done = { hint_merge: 0, scrub: 0, transfer: 0 };
   for (const name of ['hint_merge', 'scrub', 'transfer'] as const)
-    runner.repeat(step, name, (_step, { rows }) => {
+    runner.repeat(cycle, name, (_step, { rows }) => {
       done[name] += rows;
       return { rows, bytes: 0, transferred: 1_000 };
     });
   const write = (monoMs: number, count: number) => {
-    for (let i = 0; i < count; i++) runner.onWrite(monoMs, 100)?.({ ...step, now: { monoMs, wallMs: 0 } });
+    for (let i = 0; i < count; i++) runner.onWrite(monoMs, 100)?.({ ...cycle, now: { monoMs, wallMs: 0 } });
   };
   write(BUDGET.yieldMs, 16);
   expect(done.hint_merge).toBe(0);

@@ -1,6 +1,6 @@
 import { must } from '@circlet/shared/assert.ts';
-import { after, type Step } from '../effects.ts';
-import { Arrears } from './arrears.ts';
+import { after, type Cycle } from '../effects.ts';
+import { Debt } from './debt.ts';
 import {
   BUDGET,
   Budget,
@@ -14,7 +14,7 @@ import type { JobCosts, JobName, RateLimit, SliceSize, Work } from './job.ts';
 import { SliceCost } from './slice-cost.ts';
 
 /** One slice of a job. Returns undefined if there was nothing to do. It must not throw. */
-export type Slice = (step: Step, size: SliceSize) => Work | undefined;
+export type Slice = (cycle: Cycle, size: SliceSize) => Work | undefined;
 export type JobTable = Readonly<Record<JobName, JobCosts>>;
 /** In bytes per second. A limit may be infinite. */
 export type RateLimits = Readonly<Record<RateLimit, number>>;
@@ -36,7 +36,7 @@ interface Waiting {
  * later slices, and the budget into a pause.
  *
  * On a saturated node the timers wait behind the requests. Jobs that restore copies then go before the chores, and
- * also run among the writes, at the rate of their {@link Arrears}.
+ * also run among the writes, at the rate of their {@link Debt}.
  */
 export class Runner {
   private readonly jobs: JobTable;
@@ -45,7 +45,7 @@ export class Runner {
   private readonly budget: Budget;
   /** At most one slice waits per job and peer, and slices run in arrival order. */
   private readonly waiting = new Map<string, Waiting>();
-  private readonly arrears = new Arrears();
+  private readonly debt = new Debt();
   private readonly costs = new Map<JobName, SliceCost>();
   private timer: { readonly id: number; readonly dueMs: number } | undefined;
   private timers = 0;
@@ -70,15 +70,15 @@ export class Runner {
   }
 
   /** Records a write from a coordinator. Returns a slice that should run right after it, if one is overdue. */
-  onWrite(nowMs: number, bytes: number): ((step: Step) => void) | undefined {
-    this.arrears.onWrite(bytes);
+  onWrite(nowMs: number, bytes: number): ((cycle: Cycle) => void) | undefined {
+    this.debt.onWrite(bytes);
     for (const [key, { name, sinceMs }] of this.waiting) {
       const job = this.jobs[name];
-      const rows = Math.floor(this.arrears.rowsOwed(name, job));
+      const rows = Math.floor(this.debt.rowsOwed(name, job));
       if (rows < BUDGET.owedRowsMin || nowMs - sinceMs <= BUDGET.yieldMs || this.waitMs(name, nowMs) > 0)
         continue;
-      return (step) => {
-        this.runSlice(step, key, sizeOf(job, rows, Number.POSITIVE_INFINITY));
+      return (cycle) => {
+        this.runSlice(cycle, key, sizeOf(job, rows, Number.POSITIVE_INFINITY));
         // That was not the turn for which the job waits.
         const next = this.waiting.get(key);
         if (next !== undefined) next.sinceMs = sinceMs;
@@ -93,24 +93,24 @@ export class Runner {
   }
 
   /** Queues one slice, replacing any that waits for the same job and peer. */
-  submit(step: Step, name: JobName, run: Slice, peer = ''): void {
+  submit(cycle: Cycle, name: JobName, run: Slice, peer = ''): void {
     const key = `${name} ${peer}`;
-    this.waiting.set(key, { name, run, sinceMs: this.waiting.get(key)?.sinceMs ?? step.now.monoMs });
-    this.wakeIn(step, this.waitMs(name, step.now.monoMs));
+    this.waiting.set(key, { name, run, sinceMs: this.waiting.get(key)?.sinceMs ?? cycle.now.monoMs });
+    this.wakeIn(cycle, this.waitMs(name, cycle.now.monoMs));
   }
 
   /** Queues a slice that runs again and again, until it has nothing to do. */
-  repeat(step: Step, name: JobName, run: Slice): void {
-    this.submit(step, name, (later, size) => {
+  repeat(cycle: Cycle, name: JobName, run: Slice): void {
+    this.submit(cycle, name, (later, size) => {
       const work = run(later, size);
       if (work !== undefined) this.repeat(later, name, run);
       return work;
     });
   }
 
-  onTimer(step: Step, id: number): void {
+  onTimer(cycle: Cycle, id: number): void {
     if (this.timer?.id !== id) return;
-    const { monoMs } = step.now;
+    const { monoMs } = cycle.now;
     const { hasNewRequests } = this;
     this.measure?.(monoMs);
     this.timer = this.measure = undefined;
@@ -119,7 +119,7 @@ export class Runner {
     this.budget.observe(monoMs);
     const pauseMs = (name: JobName) => timerMs(this.budget.nextSliceMs(this.jobs[name]) - monoMs);
     const waits = waiting.map(([, { name }]) => Math.max(pauseMs(name), this.waitMs(name, monoMs)));
-    if (waits.length > 0) this.wakeIn(step, Math.min(...waits));
+    if (waits.length > 0) this.wakeIn(cycle, Math.min(...waits));
     const due = waiting.filter((_, i) => waits[i] === 0);
     if (due.length > 0 && hasNewRequests) {
       this.yieldingSinceMs ??= monoMs;
@@ -128,7 +128,7 @@ export class Runner {
     this.yieldingSinceMs = undefined;
     const urgent = hasNewRequests ? due.find(([, each]) => this.isUrgent(each, monoMs)) : undefined;
     const next = urgent ?? due[0];
-    if (next !== undefined) this.runInTurn(step, next[0], next[1].name, hasNewRequests);
+    if (next !== undefined) this.runInTurn(cycle, next[0], next[1].name, hasNewRequests);
   }
 
   private isUrgent({ name, sinceMs }: Waiting, nowMs: number): boolean {
@@ -136,15 +136,15 @@ export class Runner {
     return restoresCopies === true || mustKeepUp === true || nowMs - sinceMs >= BUDGET.choreWaitMsMax;
   }
 
-  private runInTurn(step: Step, key: string, name: JobName, isBesideRequests: boolean): void {
-    const { monoMs } = step.now;
+  private runInTurn(cycle: Cycle, key: string, name: JobName, isBesideRequests: boolean): void {
+    const { monoMs } = cycle.now;
     const job = this.jobs[name];
     const cost = this.costs.get(name) ?? new SliceCost(job);
     this.costs.set(name, cost);
     const allowed = this.budget.allowance(job, monoMs);
     const size = sizeOf(job, cost.nextRows(allowed.ms, allowed.operations), allowed.operations);
     const readsBefore = this.volume?.reads() ?? 0;
-    const work = this.runSlice(step, key, size);
+    const work = this.runSlice(cycle, key, size);
     if (work === undefined) return;
     this.measure = (endedMs) => {
       const handled = rowsOf(work);
@@ -157,16 +157,16 @@ export class Runner {
     };
   }
 
-  private runSlice(step: Step, key: string, { rows, bytes }: SliceSize): Work | undefined {
+  private runSlice(cycle: Cycle, key: string, { rows, bytes }: SliceSize): Work | undefined {
     const { name, run } = must(this.waiting.get(key), 'the slice waits');
     this.waiting.delete(key);
     const job = this.jobs[name];
     const bytesPerMs = job.limit === undefined ? Number.POSITIVE_INFINITY : this.limits[job.limit] / 1000;
-    const work = run(step, { rows, bytes: Math.min(bytes, bytesPerMs * BURST_MS) });
+    const work = run(cycle, { rows, bytes: Math.min(bytes, bytesPerMs * BURST_MS) });
     if (work === undefined) return undefined;
-    this.arrears.pay(name, job, rowsOf(work));
+    this.debt.pay(name, job, rowsOf(work));
     if (job.limit !== undefined) {
-      const fromMs = Math.max(this.allowedAtMs[job.limit], step.now.monoMs - BURST_MS);
+      const fromMs = Math.max(this.allowedAtMs[job.limit], cycle.now.monoMs - BURST_MS);
       this.allowedAtMs[job.limit] = fromMs + (work.transferred ?? 0) / bytesPerMs;
     }
     return work;
@@ -177,11 +177,11 @@ export class Runner {
     return limit === undefined ? 0 : timerMs(this.allowedAtMs[limit] - nowMs);
   }
 
-  private wakeIn(step: Step, afterMs: number): void {
-    const dueMs = step.now.monoMs + afterMs;
+  private wakeIn(cycle: Cycle, afterMs: number): void {
+    const dueMs = cycle.now.monoMs + afterMs;
     if (this.timer !== undefined && this.timer.dueMs <= dueMs) return;
     this.timer = { id: ++this.timers, dueMs };
-    step.effects.push(after(afterMs, { kind: 'job', id: this.timer.id }));
+    cycle.effects.push(after(afterMs, { kind: 'job', id: this.timer.id }));
   }
 }
 

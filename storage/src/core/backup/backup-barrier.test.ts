@@ -1,6 +1,6 @@
 import { expect, it } from 'vitest';
 import { SteppedBackups } from '../../../testing/stepped-backups.ts';
-import type { Step } from '../effects.ts';
+import type { Cycle } from '../effects.ts';
 import type { Store } from '../store/store.ts';
 import { BackupBarrier, type BarrierNode } from './backup-barrier.ts';
 
@@ -11,7 +11,7 @@ function tickOfRebuiltMachine(backups: SteppedBackups) {
     options: { backups },
     replicas: {},
   } as unknown as BarrierNode);
-  barrier.tick({ now: { monoMs: 0 }, effects: [] } as unknown as Step);
+  barrier.tick({ now: { monoMs: 0 }, effects: [] } as unknown as Cycle);
   return barrier;
 }
 

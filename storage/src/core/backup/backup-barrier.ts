@@ -5,7 +5,7 @@ import { leadsToWrite } from '@circlet/shared/protocol/coordinator-node/atomic.t
 import type { FrameHeader } from '@circlet/shared/protocol/frame.ts';
 import type { MessageOf } from '@circlet/shared/protocol/message.ts';
 import type { Ring, Topology } from '@circlet/shared/ring/topology.ts';
-import { type Step, toPeer } from '../effects.ts';
+import { type Cycle, toPeer } from '../effects.ts';
 import type { StoredRow } from '../replica/replica.ts';
 import type { Locator, Store } from '../store/store.ts';
 import { type BackupGroup, type Backups, hexOfGeneration } from './backups.ts';
@@ -37,7 +37,8 @@ interface HoldId {
   readonly stampMs: number;
 }
 
-interface Attempt {
+/** The holds that this node has heard of for one cluster backup. */
+interface Gathering {
   readonly own: HoldId;
   readonly topology: Topology;
   readonly isInvitation: boolean;
@@ -64,7 +65,7 @@ const WAIT_MS = 2_500;
  */
 export class BackupBarrier {
   private readonly node: BarrierNode;
-  private attempt: Attempt | undefined;
+  private gathering: Gathering | undefined;
   private hasRecordedTransactions = false;
 
   constructor(node: BarrierNode) {
@@ -80,7 +81,7 @@ export class BackupBarrier {
   }
 
   private get isWaiting(): boolean {
-    return this.node.options.backups?.hold.isWaiting === true && this.attempt?.cut?.isOpen !== true;
+    return this.node.options.backups?.hold.isWaiting === true && this.gathering?.cut?.isOpen !== true;
   }
 
   private get backups(): Backups {
@@ -88,29 +89,29 @@ export class BackupBarrier {
   }
 
   /** Runs once a second. */
-  tick(step: Step): void {
-    const { attempt } = this;
+  tick(cycle: Cycle): void {
+    const { gathering } = this;
     const { name, ring, isMember, options } = this.node;
     const { backups } = options;
     if (backups === undefined) return;
-    backups.hold.tick(step.now.monoMs);
+    backups.hold.tick(cycle.now.monoMs);
     if (ring !== undefined && isMember) backups.tick(ring.topology);
     if (this.node.replicas.mayHaveLostCommits) backups.hold.snapshot?.noteGap();
     if (!this.isWaiting) {
       const { schedule } = backups;
       const isJoining = ring?.member(name)?.state === 'joining';
       // A node whose backups keep failing must not make the others back up again and again.
-      if ((schedule === 'due' || schedule === 'retry') && !isJoining) this.begin(step, schedule === 'due');
-    } else if (attempt === undefined) {
+      if ((schedule === 'due' || schedule === 'retry') && !isJoining) this.begin(cycle, schedule === 'due');
+    } else if (gathering === undefined) {
       // The host has rebuilt the machine, which has forgotten whom it waited for.
       backups.hold.end();
-    } else if (step.now.monoMs - attempt.lastHeardMs < WAIT_MS) this.announce(step, attempt);
-    else if (isEnough(attempt)) this.beginCut(step, attempt);
-    else this.copy(attempt, undefined);
+    } else if (cycle.now.monoMs - gathering.lastHeardMs < WAIT_MS) this.announce(cycle, gathering);
+    else if (isEnough(gathering)) this.beginCut(cycle, gathering);
+    else this.copy(gathering, undefined);
   }
 
   /** Starts a backup, unless the disk is being refilled: a backup of it would displace a complete one. */
-  begin(step: Step, isInvitation: boolean): void {
+  begin(cycle: Cycle, isInvitation: boolean): void {
     const { name, ring, isMember, readiness, replicas, options } = this.node;
     const { backups, boot } = options;
     if (backups === undefined || backups.state.status === 'running' || backups.hold.isWaiting) return;
@@ -119,71 +120,76 @@ export class BackupBarrier {
     const { topology } = ring;
     if (replicas.mayHaveLostCommits) return backups.begin(topology);
     backups.hold.begin();
-    const own = { boot, serial: (this.attempt?.own.serial ?? 0) + 1, stampMs: backups.nextStampMs };
+    const own = { boot, serial: (this.gathering?.own.serial ?? 0) + 1, stampMs: backups.nextStampMs };
     const holds = new Map([[name, own]]);
-    this.attempt = { own, topology, isInvitation, holds, lastHeardMs: step.now.monoMs };
-    this.announce(step, this.attempt);
-    this.cutIfAllHold(step, this.attempt);
+    this.gathering = { own, topology, isInvitation, holds, lastHeardMs: cycle.now.monoMs };
+    this.announce(cycle, this.gathering);
+    this.cutIfAllHold(cycle, this.gathering);
   }
 
-  onHold(step: Step, { name, boot }: FrameHeader, message: MessageOf<'backupHold'>): void {
+  onHold(cycle: Cycle, { name, boot }: FrameHeader, message: MessageOf<'backupHold'>): void {
     const { serial, stampMs, epoch, isInvitation, inReplyTo } = message;
     const isKnown = (hold: HoldId | undefined): boolean => hold?.boot === boot && hold.serial === serial;
     const { options, replicas } = this.node;
     const isWilling = (options.backups?.schedule ?? 'later') !== 'later' && !replicas.mayHaveLostCommits;
-    if (isInvitation && isWilling && !isKnown(this.attempt?.holds.get(name))) this.begin(step, false);
-    const { attempt } = this;
-    if (attempt === undefined || epoch !== attempt.topology.epoch) return;
-    if (inReplyTo !== undefined && inReplyTo !== attempt.own.serial) return;
-    if (this.isWaiting && !isKnown(attempt.holds.get(name))) {
-      attempt.holds.set(name, { boot, serial, stampMs });
-      attempt.lastHeardMs = step.now.monoMs;
+    if (isInvitation && isWilling && !isKnown(this.gathering?.holds.get(name))) this.begin(cycle, false);
+    const { gathering } = this;
+    if (gathering === undefined || epoch !== gathering.topology.epoch) return;
+    if (inReplyTo !== undefined && inReplyTo !== gathering.own.serial) return;
+    if (this.isWaiting && !isKnown(gathering.holds.get(name))) {
+      gathering.holds.set(name, { boot, serial, stampMs });
+      gathering.lastHeardMs = cycle.now.monoMs;
     }
     // A node that is already copying replies too, because the sender may have missed its announcement.
-    if (inReplyTo === undefined && isKnown(attempt.holds.get(name)))
-      step.effects.push(toPeer(name, { ...holdMessage(attempt), isInvitation: false, inReplyTo: serial }));
-    const knowsAllHolds = attempt.holds.size === attempt.topology.members.length;
+    if (inReplyTo === undefined && isKnown(gathering.holds.get(name)))
+      cycle.effects.push(toPeer(name, { ...holdMessage(gathering), isInvitation: false, inReplyTo: serial }));
+    const knowsAllHolds = gathering.holds.size === gathering.topology.members.length;
     if (inReplyTo === undefined && !this.isWaiting && knowsAllHolds) {
-      const holds = Array.from(attempt.holds, ([member, hold]) => ({ ...hold, name: member }));
-      step.effects.push(toPeer(name, { kind: 'allHolds', holds }));
+      const holds = Array.from(gathering.holds, ([member, hold]) => ({ ...hold, name: member }));
+      cycle.effects.push(toPeer(name, { kind: 'allHolds', holds }));
     }
-    this.cutIfAllHold(step, attempt);
+    this.cutIfAllHold(cycle, gathering);
   }
 
   /** Without this, two members that cannot reach each other would each record other holds than the rest. */
-  onAllHolds(step: Step, { holds }: MessageOf<'allHolds'>): void {
-    const { attempt } = this;
-    if (attempt === undefined || !this.isWaiting) return;
-    if (!holds.some(({ boot, serial }) => boot === attempt.own.boot && serial === attempt.own.serial)) return;
-    for (const hold of holds) attempt.holds.set(hold.name, hold);
-    this.cutIfAllHold(step, attempt);
+  onAllHolds(cycle: Cycle, { holds }: MessageOf<'allHolds'>): void {
+    const { gathering } = this;
+    if (gathering === undefined || !this.isWaiting) return;
+    if (!holds.some(({ boot, serial }) => boot === gathering.own.boot && serial === gathering.own.serial))
+      return;
+    for (const hold of holds) gathering.holds.set(hold.name, hold);
+    this.cutIfAllHold(cycle, gathering);
   }
 
-  onCut(step: Step, from: string, message: MessageOf<'backupCut'>): void {
-    const { attempt } = this;
-    if (attempt === undefined) return;
+  onCut(cycle: Cycle, from: string, message: MessageOf<'backupCut'>): void {
+    const { gathering } = this;
+    if (gathering === undefined) return;
     // The sender's transactions are waiting, so follow it now, or ask it for the holds that this node has missed.
-    if (this.isWaiting && this.groupOf(attempt).id === message.group) this.beginCut(step, attempt);
-    else if (this.isWaiting) step.effects.push(toPeer(from, holdMessage(attempt)));
-    const { cut } = attempt;
+    if (this.isWaiting && this.groupOf(gathering).id === message.group) this.beginCut(cycle, gathering);
+    else if (this.isWaiting) cycle.effects.push(toPeer(from, holdMessage(gathering)));
+    const { cut } = gathering;
     if (cut?.group.id !== message.group) return;
-    cut.receive(step, from, message);
-    if (cut.isOpen && cut.haveAllTaken) this.endCut(step, attempt, cut);
+    cut.receive(cycle, from, message);
+    if (cut.isOpen && cut.haveAllTaken) this.endCut(cycle, gathering, cut);
   }
 
-  onCutTimer(step: Step): void {
-    const { attempt } = this;
-    if (attempt?.cut?.isOpen !== true) return;
-    if (step.now.monoMs - attempt.cut.begunMs < WAIT_MS) attempt.cut.announce(step);
-    else this.endCut(step, attempt, attempt.cut);
+  onCutTimer(cycle: Cycle): void {
+    const { gathering } = this;
+    if (gathering?.cut?.isOpen !== true) return;
+    if (cycle.now.monoMs - gathering.cut.begunMs < WAIT_MS) gathering.cut.announce(cycle);
+    else this.endCut(cycle, gathering, gathering.cut);
   }
 
   /** Follows each step of a transaction that the node has served. Its reply is among the effects from index `first` on. */
-  onTransactionStep(step: Step, message: MessageOf<'proposeStep'> | MessageOf<'vote'>, first: number): void {
+  onTransactionStep(
+    cycle: Cycle,
+    message: MessageOf<'proposeStep'> | MessageOf<'vote'>,
+    first: number,
+  ): void {
     this.node.replicas.mutations++;
     const isOfWrite = message.kind === 'vote' ? message.writesNothing !== true : leadsToWrite(message);
     if (isOfWrite) this.hasRecordedTransactions ||= recordTransactions(this.node.options.store);
-    if (this.attempt?.cut?.isOpen === true) this.attempt.cut.delay(step, first, this.epoch);
+    if (this.gathering?.cut?.isOpen === true) this.gathering.cut.delay(cycle, first, this.epoch);
   }
 
   onRowChanged(at: Locator, before: StoredRow): void {
@@ -191,34 +197,34 @@ export class BackupBarrier {
     options.backups?.hold.snapshot?.onChanged(at, before, changes.stamps.present.stamp);
   }
 
-  private announce(step: Step, attempt: Attempt): void {
-    for (const { name } of attempt.topology.members)
-      if (name !== this.node.name) step.effects.push(toPeer(name, holdMessage(attempt)));
+  private announce(cycle: Cycle, gathering: Gathering): void {
+    for (const { name } of gathering.topology.members)
+      if (name !== this.node.name) cycle.effects.push(toPeer(name, holdMessage(gathering)));
   }
 
-  private cutIfAllHold(step: Step, attempt: Attempt): void {
-    if (this.isWaiting && absentOf(attempt).length === 0) this.beginCut(step, attempt);
+  private cutIfAllHold(cycle: Cycle, gathering: Gathering): void {
+    if (this.isWaiting && absentOf(gathering).length === 0) this.beginCut(cycle, gathering);
   }
 
-  private beginCut(step: Step, attempt: Attempt): void {
+  private beginCut(cycle: Cycle, gathering: Gathering): void {
     const { name, changes, options } = this.node;
-    const cut = (attempt.cut = new CutRound(name, this.groupOf(attempt), step.now.monoMs));
+    const cut = (gathering.cut = new CutRound(name, this.groupOf(gathering), cycle.now.monoMs));
     this.backups.hold.snapshot = new Snapshot(
       changes.stamps.present.stamp,
-      step.now.wallMs,
+      cycle.now.wallMs,
       startOf(options.store),
     );
-    if (cut.haveAllTaken) this.endCut(step, attempt, cut);
-    else cut.announce(step);
+    if (cut.haveAllTaken) this.endCut(cycle, gathering, cut);
+    else cut.announce(cycle);
   }
 
   /** A node copies only now, so one that restarts during the round, and then replies at once, has no part. */
-  private endCut(step: Step, attempt: Attempt, cut: CutRound): void {
+  private endCut(cycle: Cycle, gathering: Gathering, cut: CutRound): void {
     const { hold } = this.backups;
-    if (!cut.haveAllTaken || !this.seesEveryVote(attempt, cut)) hold.snapshot = undefined;
+    if (!cut.haveAllTaken || !this.seesEveryVote(gathering, cut)) hold.snapshot = undefined;
     if (this.node.replicas.mayHaveLostCommits) hold.snapshot?.noteGap();
-    cut.close(step, this.epoch);
-    this.copy(attempt, cut.group);
+    cut.close(cycle, this.epoch);
+    this.copy(gathering, cut.group);
   }
 
   private get epoch(): number {
@@ -226,15 +232,15 @@ export class BackupBarrier {
   }
 
   /** Whether every majority since the hold began has included a participant. */
-  private seesEveryVote({ topology: held }: Attempt, cut: CutRound): boolean {
+  private seesEveryVote({ topology: held }: Gathering, cut: CutRound): boolean {
     const { topology } = must(this.node.ring, 'a node that holds has a ring');
     return topology.epoch <= held.epoch + 1 && [held, topology].every((each) => cut.meetsEveryMajority(each));
   }
 
-  private groupOf(attempt: Attempt): BackupGroup {
-    const { members, replicas, generation } = attempt.topology;
-    const holds = members.flatMap(({ name }) => attempt.holds.get(name) ?? []);
-    const absent = absentOf(attempt);
+  private groupOf(gathering: Gathering): BackupGroup {
+    const { members, replicas, generation } = gathering.topology;
+    const holds = members.flatMap(({ name }) => gathering.holds.get(name) ?? []);
+    const absent = absentOf(gathering);
     const writer = new Writer();
     for (const { boot, serial } of holds) writer.latin1(`${boot}/${serial}/`);
     return {
@@ -247,27 +253,27 @@ export class BackupBarrier {
     };
   }
 
-  private copy(attempt: Attempt, group: BackupGroup | undefined): void {
+  private copy(gathering: Gathering, group: BackupGroup | undefined): void {
     const { backups } = this;
     if (group === undefined) backups.hold.end();
     else backups.hold.beginCopying();
     // A node that has given up holds nothing, and must not tell a late peer otherwise.
-    if (group === undefined) attempt.holds.clear();
-    backups.begin(attempt.topology, group);
+    if (group === undefined) gathering.holds.clear();
+    backups.begin(gathering.topology, group);
   }
 }
 
-function absentOf({ topology, holds }: Attempt): readonly string[] {
+function absentOf({ topology, holds }: Gathering): readonly string[] {
   return topology.members.map(({ name }) => name).filter((name) => !holds.has(name));
 }
 
 /** A degraded backup takes at least half of the members, and among them an owner of every vnode. */
-function isEnough({ topology: { members, owners }, holds }: Attempt): boolean {
+function isEnough({ topology: { members, owners }, holds }: Gathering): boolean {
   const isHolding = members.map(({ name }) => holds.has(name));
   return 2 * holds.size >= members.length && owners.every((row) => row.some((index) => isHolding[index]));
 }
 
-function holdMessage({ own, topology, isInvitation }: Attempt): MessageOf<'backupHold'> {
+function holdMessage({ own, topology, isInvitation }: Gathering): MessageOf<'backupHold'> {
   const { serial, stampMs } = own;
   return { kind: 'backupHold', serial, stampMs, epoch: topology.epoch, isInvitation, inReplyTo: undefined };
 }

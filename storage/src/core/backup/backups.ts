@@ -5,7 +5,7 @@ import type { Topology } from '@circlet/shared/ring/topology.ts';
 import type { Hold } from './hold.ts';
 
 /**
- * The core's interface to this node's backups. The host writes them outside the node's steps
+ * The core's interface to this node's backups. The host writes them outside the node's cycles
  * (`storage/src/backup`).
  */
 export interface Backups {

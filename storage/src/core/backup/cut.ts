@@ -1,6 +1,6 @@
 import type { MessageOf } from '@circlet/shared/protocol/message.ts';
 import type { Topology } from '@circlet/shared/ring/topology.ts';
-import { after, type Step, type StorageEffect, toPeer } from '../effects.ts';
+import { after, type Cycle, type StorageEffect, toPeer } from '../effects.ts';
 import type { BackupGroup } from './backups.ts';
 import type { CutState } from './snapshot.ts';
 
@@ -38,21 +38,21 @@ export class CutRound {
   }
 
   /** Asks all participants, because one may have heard from another that this node cannot reach. */
-  announce(step: Step): void {
-    for (const name of this.participants) if (name !== this.self) this.tell(step, name, false);
-    step.effects.push(after(RESEND_MS, { kind: 'cut' }));
+  announce(cycle: Cycle): void {
+    for (const name of this.participants) if (name !== this.self) this.tell(cycle, name, false);
+    cycle.effects.push(after(RESEND_MS, { kind: 'cut' }));
   }
 
-  receive(step: Step, from: string, { taken, isReply }: MessageOf<'backupCut'>): void {
+  receive(cycle: Cycle, from: string, { taken, isReply }: MessageOf<'backupCut'>): void {
     this.taken = this.taken.map((isKnown, i) => isKnown || taken[i] === true);
-    if (!isReply) this.tell(step, from, true);
+    if (!isReply) this.tell(cycle, from, true);
   }
 
-  /** Takes back the messages among the step's effects from index `first` on. */
-  delay(step: Pick<Step, 'effects'>, first: number, epoch: number): void {
-    for (const effect of step.effects.splice(first)) {
+  /** Takes back the messages among the cycle's effects from index `first` on. */
+  delay(cycle: Pick<Cycle, 'effects'>, first: number, epoch: number): void {
+    for (const effect of cycle.effects.splice(first)) {
       if (effect.kind !== 'send') {
-        step.effects.push(effect);
+        cycle.effects.push(effect);
         continue;
       }
       this.delayedBytes +=
@@ -62,9 +62,9 @@ export class CutRound {
   }
 
   /** Drops the replies of earlier epochs, which would leave under this one's header. Their coordinators start over in it. */
-  close(step: Pick<Step, 'effects'>, epoch: number): void {
+  close(cycle: Pick<Cycle, 'effects'>, epoch: number): void {
     this.isOpen = false;
-    for (const reply of this.delayed.splice(0)) if (reply.epoch === epoch) step.effects.push(reply.effect);
+    for (const reply of this.delayed.splice(0)) if (reply.epoch === epoch) cycle.effects.push(reply.effect);
   }
 
   /** Whether no vnode has a majority of owners that could vote without any participant. */
@@ -73,8 +73,8 @@ export class CutRound {
     return owners.every((row) => 2 * row.filter((index) => takesPart[index]).length >= row.length);
   }
 
-  private tell(step: Step, to: string, isReply: boolean): void {
-    step.effects.push(toPeer(to, { kind: 'backupCut', group: this.group.id, taken: this.taken, isReply }));
+  private tell(cycle: Cycle, to: string, isReply: boolean): void {
+    cycle.effects.push(toPeer(to, { kind: 'backupCut', group: this.group.id, taken: this.taken, isReply }));
   }
 }
 

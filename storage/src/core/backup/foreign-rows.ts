@@ -1,5 +1,5 @@
 import type { Ring } from '@circlet/shared/ring/topology.ts';
-import { log, type Step } from '../effects.ts';
+import { log, type Cycle } from '../effects.ts';
 import { RestoredRows } from '../refill/restored-rows.ts';
 import { ThrottledScan } from '../refill/throttled-scan.ts';
 import type { Replicas } from '../replica/replicas.ts';
@@ -30,12 +30,12 @@ export class ForeignRows {
   }
 
   /** Runs once a second while the store has such rows. */
-  drop(step: Step, ring: Ring): void {
+  drop(cycle: Cycle, ring: Ring): void {
     const { store, replicas, runner } = this;
     if (store.readOnly) return;
     const dropping = (this.dropping ??= new ThrottledScan(store, ring, () => true));
     if (!dropping.isDone) {
-      runner.repeat(step, 'cleanup', (_, size) =>
+      runner.repeat(cycle, 'cleanup', (_, size) =>
         store.readOnly ? undefined : dropping.runSlice(size, (entries) => replicas.drop(entries)),
       );
       return;
@@ -44,6 +44,6 @@ export class ForeignRows {
     setOrigin(store, { generation, epoch });
     const reason =
       'the restored backup is from another incarnation than the running cluster, so the node refills instead';
-    step.effects.push(log('warn', 'foreign_rows_dropped', { reason }));
+    cycle.effects.push(log('warn', 'foreign_rows_dropped', { reason }));
   }
 }

@@ -36,7 +36,7 @@ export interface Piece {
   /** The table that the copy has reached. Rows that a snapshot has saved also come between the hints. */
   readonly scanning: Table;
   /** Whether the next piece needs a scan of the store. */
-  readonly isLastOfTurn: boolean;
+  readonly isLastOfSlice: boolean;
   readonly encoded: Uint8Array;
 }
 
@@ -62,7 +62,7 @@ export function* piecesOf(
   const { origin, prunedRow } = snapshot?.start ?? startOf(store);
   let from = origin;
 
-  function pieceOf(table: Table, all: readonly Entry[], scanning: Table, isLastOfTurn: boolean): Piece {
+  function pieceOf(table: Table, all: readonly Entry[], scanning: Table, isLastOfSlice: boolean): Piece {
     const found = all.filter((entry) => entry.kind === 'found');
     const entries = found.flatMap(({ at, value: stored }) => {
       const value = table === 'rows' ? prunedRow(at, stored) : stored;
@@ -79,7 +79,7 @@ export function* piecesOf(
       hasIntent: held.length > 0,
       intendsWrite: held.some(({ value }) => rowIntendsWrite(decodeRow(value))),
       scanning,
-      isLastOfTurn,
+      isLastOfSlice,
       encoded: writer.finish(),
     };
   }

@@ -27,7 +27,7 @@ function copying(count: number, { bytes = 10, lastStamp = count, local = {} } = 
     if (piece === undefined) return false;
     for (const { key, value } of decodePiece(piece.encoded).entries)
       copied.push({ key: latin1(key), stamp: stampOf(decodeRow(value)) });
-    return piece.isLastOfTurn || turn();
+    return piece.isLastOfSlice || turn();
   };
   return {
     snapshot,

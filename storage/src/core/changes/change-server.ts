@@ -13,7 +13,7 @@ import { prefixEnd } from '@circlet/shared/protocol/coordinator-node/listing.ts'
 import type { RefusalReason } from '@circlet/shared/protocol/coordinator-node/replica.ts';
 import { positionOf, prefixOf } from '@circlet/shared/ring/position.ts';
 import type { Ring } from '@circlet/shared/ring/topology.ts';
-import { send, type Step } from '../effects.ts';
+import { send, type Cycle } from '../effects.ts';
 import type { Row } from '../store/row.ts';
 import type { Locator, Store } from '../store/store.ts';
 import type { SliceSize, Work } from '../background/job.ts';
@@ -58,7 +58,7 @@ export class ChangeServer {
   private readonly scanKeysMax: number;
   /** At most `HELD_MAX` requests, whose ranges have not been written since their positions. */
   private readonly held = new LongPollTable<Request>();
-  /** The held requests that the current step has woken. `flush` empties it. */
+  /** The held requests that the current cycle has woken. `flush` empties it. */
   private woken: Poll[] = [];
   /** At most `SCANS_MAX` requests for prefixes, whose positions are older than the journal. */
   private readonly scans: Poll[] = [];
@@ -77,17 +77,17 @@ export class ChangeServer {
   }
 
   /** Call it after the runner was cleared, and once frames carry the new epoch. */
-  adopt(step: Step, ring: Ring): void {
+  adopt(cycle: Cycle, ring: Ring): void {
     const { name, ring: before } = this;
     this.ring = ring;
     const isGained = (vnode: number) =>
       ring.isOwner(vnode, name) && (before?.vnodes !== ring.vnodes || !before.isOwner(vnode, name));
     if (before !== undefined && ring.topology.owners.some((_, vnode) => isGained(vnode))) {
       // The node has reported nothing of that vnode, and may have owned it when an old position was given.
-      for (const request of this.held.takeArrivedBy(step.now.monoMs)) refuse(step, request, 'wrong_epoch');
+      for (const request of this.held.takeArrivedBy(cycle.now.monoMs)) refuse(cycle, request, 'wrong_epoch');
       this.outdateAll();
     }
-    this.paceScans(step);
+    this.paceScans(cycle);
   }
 
   /**
@@ -111,31 +111,31 @@ export class ChangeServer {
   }
 
   /** Serves a request, or refuses it for `reason`. */
-  onRequest(step: Step, to: Address, message: Changes, reason: RefusalReason | undefined): void {
+  onRequest(cycle: Cycle, to: Address, message: Changes, reason: RefusalReason | undefined): void {
     const { id, isPrefix, since, mayHold } = message;
     const request = { to, id, key: latin1(message.key), isPrefix };
-    if (reason !== undefined || !this.stamps.prepare()) return refuse(step, request, reason ?? 'read_only');
-    this.lastRequestMs = step.now.monoMs;
+    if (reason !== undefined || !this.stamps.prepare()) return refuse(cycle, request, reason ?? 'read_only');
+    this.lastRequestMs = cycle.now.monoMs;
     this.journal ??= new Journal(this.stamps.present.stamp, this.journalKeysMax);
-    if (since === undefined) return this.replyNow(step, request, 'current');
+    if (since === undefined) return this.replyNow(cycle, request, 'current');
     // Copy the key, which is a view into the frame.
     const scan = message.scan && { began: message.scan.began, from: Uint8Array.from(message.scan.from) };
-    this.serve(step, { ...request, since, scan, mayHold });
+    this.serve(cycle, { ...request, since, scan, mayHold });
   }
 
-  /** Replies to the requests that the step has woken. Call it at the end of every step. */
-  flush(step: Step): void {
+  /** Replies to the requests that the cycle has woken. Call it at the end of every cycle. */
+  flush(cycle: Cycle): void {
     if (this.woken.length === 0) return;
     const { woken } = this;
     this.woken = [];
-    for (const poll of woken) this.serve(step, poll);
+    for (const poll of woken) this.serve(cycle, poll);
   }
 
   /** Runs once a second. */
-  tick(step: Step): void {
-    const { monoMs } = step.now;
+  tick(cycle: Cycle): void {
+    const { monoMs } = cycle.now;
     for (const request of this.held.takeArrivedBy(monoMs - (HOLD_MS - 1_000)))
-      this.replyNow(step, request, 'current');
+      this.replyNow(cycle, request, 'current');
     if (monoMs - this.lastRequestMs > JOURNAL_IDLE_MS) this.journal = undefined;
     assert(this.held.size === 0 || this.journal !== undefined, 'held requests have a journal');
   }
@@ -145,84 +145,85 @@ export class ChangeServer {
     this.woken.push({ ...request, since: this.stamps.positionAt(stamp), scan: undefined, mayHold: false });
   }
 
-  private serve(step: Step, poll: Poll): void {
+  private serve(cycle: Cycle, poll: Poll): void {
     const { journal, stamps } = this;
     if (journal !== undefined && journal.from <= poll.since.stamp) {
-      if (this.isOutdated(step, poll, 0)) return;
+      if (this.isOutdated(cycle, poll, 0)) return;
       const { keys, stoppedAt } = journal.read(poll, poll.since.stamp);
       const position = stoppedAt === undefined ? stamps.present : stamps.positionAt(stoppedAt);
-      if (keys.length > 0 || stoppedAt !== undefined || !poll.mayHold) this.reply(step, poll, keys, position);
-      else if (this.held.size < HELD_MAX) this.held.add(poll, step.now.monoMs);
-      else refuse(step, poll, 'busy');
+      if (keys.length > 0 || stoppedAt !== undefined || !poll.mayHold)
+        this.reply(cycle, poll, keys, position);
+      else if (this.held.size < HELD_MAX) this.held.add(poll, cycle.now.monoMs);
+      else refuse(cycle, poll, 'busy');
     } else if (!poll.isPrefix) {
       // One row costs no more than a read.
-      this.scanPage(step, poll, UNLIMITED);
+      this.scanPage(cycle, poll, UNLIMITED);
     } else if (this.scans.length < SCANS_MAX) {
       this.scans.push(poll);
-      this.paceScans(step);
+      this.paceScans(cycle);
     } else {
-      refuse(step, poll, 'busy');
+      refuse(cycle, poll, 'busy');
     }
   }
 
   /** Replies, and returns true, if the node cannot tell what has changed since the request's position. */
-  private isOutdated(step: Step, poll: Poll, floor: number): boolean {
-    if (!this.stamps.prepare()) refuse(step, poll, 'read_only');
-    else if (!this.stamps.isKnown(poll.since)) this.replyNow(step, poll, 'lost');
-    else if (poll.since.stamp < floor) this.replyNow(step, poll, 'reaped');
+  private isOutdated(cycle: Cycle, poll: Poll, floor: number): boolean {
+    if (!this.stamps.prepare()) refuse(cycle, poll, 'read_only');
+    else if (!this.stamps.isKnown(poll.since)) this.replyNow(cycle, poll, 'lost');
+    else if (poll.since.stamp < floor) this.replyNow(cycle, poll, 'reaped');
     else return false;
     return true;
   }
 
-  private paceScans(step: Step): void {
+  private paceScans(cycle: Cycle): void {
     if (this.scans.length > 0)
-      this.runner.submit(step, 'watch_scan', (later, size) => this.scan(later, size));
+      this.runner.submit(cycle, 'watch_scan', (later, size) => this.scan(later, size));
   }
 
-  /** Serves one page of each waiting scan, as far as the step's size allows. */
-  private scan(step: Step, size: SliceSize): Work {
+  /** Serves one page of each waiting scan, as far as the slice's size allows. */
+  private scan(cycle: Cycle, size: SliceSize): Work {
     const done = { rows: 0, bytes: 0 };
     while (done.rows < size.rows && done.bytes < size.bytes) {
       const poll = this.scans.shift();
       if (poll === undefined) break;
       const rows = Math.min(size.rows - done.rows, this.scanKeysMax);
-      const work = this.scanPage(step, poll, { rows, bytes: size.bytes - done.bytes });
+      const work = this.scanPage(cycle, poll, { rows, bytes: size.bytes - done.bytes });
       done.rows += Math.max(1, work.rows);
       done.bytes += work.bytes;
     }
-    this.paceScans(step);
+    this.paceScans(cycle);
     return done;
   }
 
-  private scanPage(step: Step, poll: Poll, size: SliceSize): Work {
+  private scanPage(cycle: Cycle, poll: Poll, size: SliceSize): Work {
     const { store, stamps } = this;
     // Checked for every page, because a row may be removed before the scan reaches it.
-    if (this.isOutdated(step, poll, stamps.floor)) return { rows: 0, bytes: 0 };
+    if (this.isOutdated(cycle, poll, stamps.floor)) return { rows: 0, bytes: 0 };
     const key = fromLatin1(poll.key);
     const { began, from } = poll.scan ?? { began: stamps.present, from: key };
     const found = poll.isPrefix
       ? store.scanKeys(from, prefixEnd(key), size.rows)
       : [{ key, prefix: prefixOf(positionOf(key)) }];
     const { keys, next, work } = changedAmong(store, found, poll.since.stamp, size, (at) => this.isOwned(at));
-    if (next === undefined) this.reply(step, poll, keys, began);
-    else this.reply(step, poll, keys, poll.since, { began, from: next });
+    if (next === undefined) this.reply(cycle, poll, keys, began);
+    else this.reply(cycle, poll, keys, poll.since, { began, from: next });
     return work;
   }
 
   private reply(
-    step: Step,
+    cycle: Cycle,
     { to, id }: Request,
     keys: Changed['keys'],
     position: ChangePosition,
     scan?: Changed['scan'],
   ): void {
     const status = scan === undefined && position.stamp === this.stamps.present.stamp ? 'current' : 'more';
-    step.effects.push(send(to, { kind: 'changed', id, status, keys, position, scan }));
+    cycle.effects.push(send(to, { kind: 'changed', id, status, keys, position, scan }));
   }
 
-  private replyNow(step: Step, { to, id }: Request, status: Changed['status']): void {
+  private replyNow(cycle: Cycle, { to, id }: Request, status: Changed['status']): void {
     const position = this.stamps.present;
-    step.effects.push(send(to, { kind: 'changed', id, status, keys: [], position, scan: undefined }));
+    cycle.effects.push(send(to, { kind: 'changed', id, status, keys: [], position, scan: undefined }));
   }
 
   private isOwned({ prefix }: Locator): boolean {
@@ -232,8 +233,8 @@ export class ChangeServer {
   }
 }
 
-function refuse(step: Step, { to, id }: Request, reason: RefusalReason): void {
-  step.effects.push(send(to, { kind: 'refused', id, reason, monoMs: Math.floor(step.now.monoMs) }));
+function refuse(cycle: Cycle, { to, id }: Request, reason: RefusalReason): void {
+  cycle.effects.push(send(to, { kind: 'refused', id, reason, monoMs: Math.floor(cycle.now.monoMs) }));
 }
 
 /** A client that reconnects within this time finds the journal still there. */

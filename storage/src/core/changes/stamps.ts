@@ -35,7 +35,7 @@ export class Stamps {
     this.hasUnsavedLoss = store.mayHaveLostCommits || isWornOut || (loaded.lives.length > 0 && !this.hasMark);
   }
 
-  /** Returns the stamp for a row write of the current step. */
+  /** Returns the stamp for a row write of the current cycle. */
   next(): number {
     while (this.isLifeOver || this.hasUnsavedLoss) this.save();
     return ++this.last;

@@ -1,4 +1,4 @@
-import { log, type Step } from '../effects.ts';
+import { log, type Cycle } from '../effects.ts';
 
 /** A node without a topology requests one from all others five times a second. */
 const SILENT_MS = 3_000;
@@ -13,19 +13,19 @@ export class AbsentFounders {
     this.lastHeardMs = new Map(founders.filter((name) => name !== self).map((name) => [name, undefined]));
   }
 
-  onTopologyRequest(step: Step, from: string): void {
-    if (this.lastHeardMs.has(from)) this.lastHeardMs.set(from, step.now.monoMs);
+  onTopologyRequest(cycle: Cycle, from: string): void {
+    if (this.lastHeardMs.has(from)) this.lastHeardMs.set(from, cycle.now.monoMs);
   }
 
   /** Logs the silent founders whenever they change. */
-  check(step: Step): void {
-    const { monoMs } = step.now;
+  check(cycle: Cycle): void {
+    const { monoMs } = cycle.now;
     const beganMs = (this.firstCheckMs ??= monoMs);
     const absent = [...this.lastHeardMs]
       .flatMap(([name, heardMs]) => (monoMs - (heardMs ?? beganMs) >= SILENT_MS ? name : []))
       .join(',');
     if (absent !== '' && absent !== this.reported)
-      step.effects.push(log('warn', 'waiting_for_founders', { absent }));
+      cycle.effects.push(log('warn', 'waiting_for_founders', { absent }));
     this.reported = absent;
   }
 }

@@ -5,7 +5,7 @@ import type { MessageOf } from '@circlet/shared/protocol/message.ts';
 import type { FoundingConfig, Roster } from '@circlet/shared/ring/founding.ts';
 import type { Topology } from '@circlet/shared/ring/topology.ts';
 import { type FoundingGuard, obstacleToFounding } from '../backup/founding-guard.ts';
-import { log, send, toPeer, type Step } from '../effects.ts';
+import { log, send, toPeer, type Cycle } from '../effects.ts';
 import { AbsentFounders } from './absent-founders.ts';
 import { Founding, FoundingRefused } from './founding.ts';
 
@@ -37,14 +37,16 @@ export class Bootstrap {
     this.absentFounders = new AbsentFounders(options.name, options.founders ?? []);
   }
 
-  begin(step: Step): void {
+  begin(cycle: Cycle): void {
     const { founding, store, clusterKey, name } = this.options;
     if (founding === undefined) return;
     try {
-      this.founding = new Founding(store, clusterKey, founding, name, (roster) => this.maySign(step, roster));
+      this.founding = new Founding(store, clusterKey, founding, name, (roster) =>
+        this.maySign(cycle, roster),
+      );
     } catch (error) {
       if (!(error instanceof FoundingRefused)) throw error;
-      step.effects.push(log('alarm', 'founding_refused', { reason: error.message }));
+      cycle.effects.push(log('alarm', 'founding_refused', { reason: error.message }));
     }
   }
 
@@ -52,22 +54,22 @@ export class Bootstrap {
    * Requests a topology from all storage nodes, and signatures from the other founders. Returns epoch 1 once
    * it is founded.
    */
-  poll(step: Step): Topology | undefined {
+  poll(cycle: Cycle): Topology | undefined {
     const { founding } = this;
-    step.effects.push(send(EVERY_STORAGE, { kind: 'topologyRequest' }));
+    cycle.effects.push(send(EVERY_STORAGE, { kind: 'topologyRequest' }));
     this.polls++;
-    this.absentFounders.check(step);
+    this.absentFounders.check(cycle);
     if (founding === undefined) return undefined;
     founding.signIfAllPresent();
     for (const other of founding.others) {
-      step.effects.push(toPeer(other, { kind: 'foundingRequest', presence: founding.presence }));
+      cycle.effects.push(toPeer(other, { kind: 'foundingRequest', presence: founding.presence }));
     }
     return this.foundedTopology(founding);
   }
 
   /** Handles another founder's message. Returns epoch 1 once it is founded. */
   onFoundingMessage(
-    step: Step,
+    cycle: Cycle,
     from: FrameHeader,
     { kind, presence }: MessageOf<'foundingRequest'> | MessageOf<'foundingResponse'>,
   ): Topology | undefined {
@@ -76,22 +78,22 @@ export class Bootstrap {
     const verdict = founding.receive(from.name, presence);
     if (verdict !== 'taken' && verdict !== this.verdicts.get(from.name)) {
       const { replicas = 0, vnodes = 0 } = this.options.founding ?? {};
-      step.effects.push(
+      cycle.effects.push(
         log('warn', 'founding_mismatch', { from: from.name, reason: verdict, replicas, vnodes }),
       );
     }
     if (verdict !== 'forged') this.verdicts.set(from.name, verdict);
     if (verdict !== 'forged' && kind === 'foundingRequest')
-      step.effects.push(send(addressOf(from), { kind: 'foundingResponse', presence: founding.presence }));
+      cycle.effects.push(send(addressOf(from), { kind: 'foundingResponse', presence: founding.presence }));
     return this.foundedTopology(founding);
   }
 
-  private maySign(step: Step, roster: Roster): boolean {
+  private maySign(cycle: Cycle, roster: Roster): boolean {
     const reason = obstacleToFounding(this.options, roster);
     // Members of a running cluster get a moment to respond, and the host gets one to look for backups.
     if (reason !== undefined && reason !== this.refusal && this.polls > POLLS_BEFORE_ALARM) {
       this.refusal = reason;
-      step.effects.push(log('alarm', 'founding_refused', { reason }));
+      cycle.effects.push(log('alarm', 'founding_refused', { reason }));
     }
     return reason === undefined;
   }

@@ -2,7 +2,7 @@ import { scoutName } from '@circlet/shared/protocol/coordinator-node/heartbeat.t
 import { coordinatorHeartbeat } from '@circlet/shared/protocol/peer.ts';
 import { expect, it } from 'vitest';
 import { Coordinators } from './coordinators.ts';
-import type { Step } from '../effects.ts';
+import type { Cycle } from '../effects.ts';
 
 const CURRENT = coordinatorHeartbeat(0);
 const EARLIER = { kind: 'heartbeat', id: 0, sentMs: 0 } as const;
@@ -13,9 +13,9 @@ it('a rerouted storage node notifies each coordinator seen in the last ten secon
   coordinators.onHeartbeat('gone', CURRENT, 1);
   coordinators.onHeartbeat('old', CURRENT, 9_000);
   coordinators.onHeartbeat('new', CURRENT, 11_000);
-  const step: Step = { now: { monoMs: 11_500, wallMs: 0 }, effects: [] };
-  coordinators.announce(step, 'rerouted');
-  expect(step.effects).toEqual(
+  const cycle: Cycle = { now: { monoMs: 11_500, wallMs: 0 }, effects: [] };
+  coordinators.announce(cycle, 'rerouted');
+  expect(cycle.effects).toEqual(
     ['old', 'new'].map((name) => ({
       kind: 'send',
       to: { role: 'coordinator', name },

@@ -2,7 +2,7 @@ import { CHANGED_MAX } from '@circlet/shared/protocol/operator-node/change-reque
 import { isScout } from '@circlet/shared/protocol/coordinator-node/heartbeat.ts';
 import type { MessageOf } from '@circlet/shared/protocol/message.ts';
 import { type Capability, Peer } from '@circlet/shared/protocol/peer.ts';
-import { send, type Step } from '../effects.ts';
+import { send, type Cycle } from '../effects.ts';
 
 /**
  * How long a coordinator is remembered: longer than it takes to detect a stalled bus, and than the heartbeat
@@ -53,7 +53,7 @@ export class Coordinators {
     return earlier.slice(0, CHANGED_MAX).map(([name]) => name);
   }
 
-  announce({ effects }: Step, kind: 'rerouted' | 'bucketsChanged'): void {
+  announce({ effects }: Cycle, kind: 'rerouted' | 'bucketsChanged'): void {
     for (const name of this.lastHeartbeats.keys())
       effects.push(send({ role: 'coordinator', name }, { kind }));
   }

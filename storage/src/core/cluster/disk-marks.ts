@@ -3,7 +3,7 @@ import { addressOf, type FrameHeader } from '@circlet/shared/protocol/frame.ts';
 import type { MessageOf } from '@circlet/shared/protocol/message.ts';
 import type { Ring } from '@circlet/shared/ring/topology.ts';
 import { MARK_HEARTBEAT_ID } from '@circlet/shared/protocol/peer.ts';
-import { log, send, type Step, toPeer } from '../effects.ts';
+import { log, send, type Cycle, toPeer } from '../effects.ts';
 import type { Replicas } from '../replica/replicas.ts';
 import type { Store } from '../store/store.ts';
 import {
@@ -67,10 +67,10 @@ export class DiskMarks {
   }
 
   /** Resumes a recovery that an earlier boot has not finished. */
-  start(step: Step): void {
+  start(cycle: Cycle): void {
     if (!this.isOlderCopy) return;
     this.replicas.mayHaveLostCommits = true;
-    step.effects.push(log('alarm', 'disk_rolled_back'));
+    cycle.effects.push(log('alarm', 'disk_rolled_back'));
   }
 
   adopt(ring: Ring, isMember: boolean): void {
@@ -82,17 +82,17 @@ export class DiskMarks {
   }
 
   /** Asks the peers for which a starting node still waits. */
-  poll(step: Step): void {
-    const sentMs = Math.floor(step.now.monoMs);
+  poll(cycle: Cycle): void {
+    const sentMs = Math.floor(cycle.now.monoMs);
     for (const peer of this.downPeers) this.wait.settle(peer);
-    for (const peer of this.wait.nextRound(step.now.monoMs)) {
-      this.offer(step, peer);
-      step.effects.push(toPeer(peer, { kind: 'heartbeat', id: MARK_HEARTBEAT_ID, sentMs }));
+    for (const peer of this.wait.nextRound(cycle.now.monoMs)) {
+      this.offer(cycle, peer);
+      cycle.effects.push(toPeer(peer, { kind: 'heartbeat', id: MARK_HEARTBEAT_ID, sentMs }));
     }
   }
 
   /** Runs once a second, and at a clean stop. In an idle cluster it neither writes nor sends. */
-  flush(step: Step): void {
+  flush(cycle: Cycle): void {
     const { replicas, options, peers } = this;
     if (this.isOlderCopy && !replicas.mayHaveLostCommits) {
       this.isOlderCopy = false;
@@ -109,7 +109,7 @@ export class DiskMarks {
     // A peer that has not reported yet may know of a loss, so it does not wait for its turn.
     const unheard = due.filter((peer) => !this.reports.has(peer));
     const witnesses = this.nextWitnesses(due.filter((peer) => this.reports.has(peer)));
-    for (const peer of due) if (unheard.includes(peer) || witnesses.includes(peer)) this.offer(step, peer);
+    for (const peer of due) if (unheard.includes(peer) || witnesses.includes(peer)) this.offer(cycle, peer);
   }
 
   /** Takes the peers that have waited longest from each zone in turn, so that the mark outlasts the loss of a zone. */
@@ -133,7 +133,7 @@ export class DiskMarks {
   }
 
   /** Answers whatever the sender's topology is, because an older copy may have an older one. */
-  onMark(step: Step, from: FrameHeader, { disk, mark, checked }: MessageOf<'diskMark'>): void {
+  onMark(cycle: Cycle, from: FrameHeader, { disk, mark, checked }: MessageOf<'diskMark'>): void {
     const { name } = from;
     const isMemberDisk = this.ring?.member(name)?.disk === disk;
     const held = this.peerMarks.get(name)?.mark;
@@ -142,27 +142,27 @@ export class DiskMarks {
       this.isSaved = false;
     }
     const kept = isMemberDisk ? this.peerMarks.get(name)?.mark : undefined;
-    step.effects.push(send(addressOf(from), { kind: 'diskMarkAck', mark: kept, down: this.downPeers }));
+    cycle.effects.push(send(addressOf(from), { kind: 'diskMarkAck', mark: kept, down: this.downPeers }));
     // A peer that has restarted may not have saved the last mark of this disk.
     if (this.reports.get(name)?.boot !== from.boot) this.reports.delete(name);
   }
 
   /** Asks a peer that has come back at once, because this node may be serving without its report. */
-  onPeerAlive(step: Step, peer: string): void {
-    if (this.ring !== undefined && !this.reports.has(peer)) this.offer(step, peer);
+  onPeerAlive(cycle: Cycle, peer: string): void {
+    if (this.ring !== undefined && !this.reports.has(peer)) this.offer(cycle, peer);
   }
 
-  onAck(step: Step, { name, boot }: FrameHeader, { mark, down }: MessageOf<'diskMarkAck'>): void {
-    if (mark !== undefined && lacks(this.own, mark)) this.onLoss(step, name, mark);
+  onAck(cycle: Cycle, { name, boot }: FrameHeader, { mark, down }: MessageOf<'diskMarkAck'>): void {
+    if (mark !== undefined && lacks(this.own, mark)) this.onLoss(cycle, name, mark);
     this.reports.set(name, { boot, mark });
     this.wait.settle(name, down);
   }
 
-  private onLoss(step: Step, peer: string, lost: Mark): void {
+  private onLoss(cycle: Cycle, peer: string, lost: Mark): void {
     const { replicas } = this;
     // A recovery in progress began in this boot, after the loss, and so covers it.
     if (!replicas.mayHaveLostCommits) {
-      step.effects.push(log('alarm', 'disk_rolled_back', { peer }));
+      cycle.effects.push(log('alarm', 'disk_rolled_back', { peer }));
       this.isOlderCopy = true;
       replicas.mayHaveLostCommits = true;
     }
@@ -183,10 +183,10 @@ export class DiskMarks {
     this.committed = own.findLast((mark) => mark.boot === boot);
   }
 
-  private offer(step: Step, peer: string): void {
+  private offer(cycle: Cycle, peer: string): void {
     const { disk } = this.options.store;
     const checked = this.reports.get(peer)?.mark;
-    step.effects.push(toPeer(peer, { kind: 'diskMark', disk, mark: this.committed, checked }));
+    cycle.effects.push(toPeer(peer, { kind: 'diskMark', disk, mark: this.committed, checked }));
   }
 
   private isInformed(peer: string): boolean {

@@ -1,7 +1,7 @@
 import type { MessageOf } from '@circlet/shared/protocol/message.ts';
 import type { SwimEffect, SwimMessage, SwimTimer } from '@circlet/shared/swim/contract.ts';
 import { Swim } from '@circlet/shared/swim/swim.ts';
-import { after, log, toPeer, type Step } from '../effects.ts';
+import { after, log, toPeer, type Cycle } from '../effects.ts';
 
 /** Tracks which members are alive by running the gossip protocol ({@link Swim}) over the bus. */
 export class Gossip {
@@ -42,16 +42,16 @@ export class Gossip {
     return this.swim.members();
   }
 
-  adopt(step: Step, names: readonly string[]): void {
+  adopt(cycle: Cycle, names: readonly string[]): void {
     this.gossiped.clear();
     this.swim.setRoster(names);
-    this.perform(step, this.swim.start(step.now.monoMs));
+    this.perform(cycle, this.swim.start(cycle.now.monoMs));
   }
 
-  receive(step: Step, from: string, wire: MessageOf<'swim'>): void {
+  receive(cycle: Cycle, from: string, wire: MessageOf<'swim'>): void {
     this.gossiped.add(from);
     const message = fromWire(wire);
-    if (message !== undefined) this.perform(step, this.swim.receive(from, message, step.now.monoMs));
+    if (message !== undefined) this.perform(cycle, this.swim.receive(from, message, cycle.now.monoMs));
   }
 
   /** Records that a message of any kind arrived from this peer. */
@@ -59,29 +59,29 @@ export class Gossip {
     this.seen.add(name);
   }
 
-  timer(step: Step, timer: SwimTimer): void {
-    this.perform(step, this.swim.timer(timer, step.now.monoMs));
+  timer(cycle: Cycle, timer: SwimTimer): void {
+    this.perform(cycle, this.swim.timer(timer, cycle.now.monoMs));
   }
 
-  unreachable(step: Step, name: string): void {
-    this.perform(step, this.swim.unreachable(name, step.now.monoMs));
+  unreachable(cycle: Cycle, name: string): void {
+    this.perform(cycle, this.swim.unreachable(name, cycle.now.monoMs));
   }
 
-  private perform(step: Step, effects: readonly SwimEffect[]): void {
+  private perform(cycle: Cycle, effects: readonly SwimEffect[]): void {
     for (const effect of effects) {
       switch (effect.kind) {
         case 'send':
-          step.effects.push(toPeer(effect.to, toWire(effect.message)));
+          cycle.effects.push(toPeer(effect.to, toWire(effect.message)));
           break;
         case 'schedule':
-          step.effects.push(after(effect.afterMs, { kind: 'swim', timer: effect.timer }));
+          cycle.effects.push(after(effect.afterMs, { kind: 'swim', timer: effect.timer }));
           break;
         case 'changed':
-          step.effects.push(log('info', 'member_changed', { member: effect.name, status: effect.status }));
+          cycle.effects.push(log('info', 'member_changed', { member: effect.name, status: effect.status }));
           if (effect.status === 'alive') this.onAlive(effect.name);
           break;
         case 'notice':
-          step.effects.push(log('warn', 'bad_gossip', { from: effect.from, reason: effect.notice }));
+          cycle.effects.push(log('warn', 'bad_gossip', { from: effect.from, reason: effect.notice }));
           break;
       }
     }

@@ -4,7 +4,7 @@ import { Ring, type Topology } from '@circlet/shared/ring/topology.ts';
 import { expect, it } from 'vitest';
 import { DIGEST_KEY } from '../../../testing/one-key.ts';
 import { diskOf, topologyOf } from '../../../testing/ring.ts';
-import type { Step } from '../effects.ts';
+import type { Cycle } from '../effects.ts';
 import { MemoryStore } from '../store/memory-store.ts';
 import { lostMajorities, MajorityLossAlarm } from './majority-loss-alarm.ts';
 
@@ -67,34 +67,34 @@ it('a moving slot is lost with its owner while filling, and only with both of it
 
 /** The alarm of node a in a cluster with N=5. */
 function alarmOfFive(hasLostCommits: boolean) {
-  const step: Step = { now: { monoMs: 0, wallMs: 7 }, effects: [] };
+  const cycle: Cycle = { now: { monoMs: 0, wallMs: 7 }, effects: [] };
   const replicas = { mayHaveLostCommits: hasLostCommits, isRefilling: hasLostCommits };
   const alarm = new MajorityLossAlarm('a', new MemoryStore(diskOf('a')), replicas);
-  alarm.adopt(step, new Ring(oneVnode(5), DIGEST_KEY), true);
-  return { alarm, step, replicas };
+  alarm.adopt(cycle, new Ring(oneVnode(5), DIGEST_KEY), true);
+  return { alarm, cycle, replicas };
 }
 
 it('a recovering node counts every WAL that was truncated during its recovery, and raises one alarm', () => {
-  const { alarm, step } = alarmOfFive(true);
-  alarm.onWalTruncated(step, 'b');
-  for (let i = 0; i < 100; i++) alarm.tick(step);
+  const { alarm, cycle } = alarmOfFive(true);
+  alarm.onWalTruncated(cycle, 'b');
+  for (let i = 0; i < 100; i++) alarm.tick(cycle);
   expect(alarm.last).toBeUndefined();
-  for (const peer of ['c', 'c', 'b']) alarm.onWalTruncated(step, peer);
+  for (const peer of ['c', 'c', 'b']) alarm.onWalTruncated(cycle, peer);
   expect(must(alarm.last, 'an alarm')).toEqual({ atMs: 7, vnodes: 1, nodes: ['a', 'b', 'c'] });
-  expect(step.effects.filter(({ kind }) => kind === 'log')).toHaveLength(1);
+  expect(cycle.effects.filter(({ kind }) => kind === 'log')).toHaveLength(1);
 });
 
 it('a node with all its data does not add up truncated WALs, which may have recovered one by one', () => {
-  const { alarm, step } = alarmOfFive(false);
-  for (const peer of ['b', 'c', 'd']) alarm.onWalTruncated(step, peer);
+  const { alarm, cycle } = alarmOfFive(false);
+  for (const peer of ['b', 'c', 'd']) alarm.onWalTruncated(cycle, peer);
   expect(alarm.last).toBeUndefined();
 });
 
 it('a node forgets the truncated WALs of its peers when it has recovered', () => {
-  const { alarm, step, replicas } = alarmOfFive(true);
-  alarm.onWalTruncated(step, 'b');
+  const { alarm, cycle, replicas } = alarmOfFive(true);
+  alarm.onWalTruncated(cycle, 'b');
   Object.assign(replicas, { mayHaveLostCommits: false, isRefilling: false });
-  alarm.tick(step);
-  alarm.adopt(step, ringWithLostDisks(oneVnode(5), ['c', 'd']), true);
+  alarm.tick(cycle);
+  alarm.adopt(cycle, ringWithLostDisks(oneVnode(5), ['c', 'd']), true);
   expect(alarm.last).toBeUndefined();
 });

@@ -1,7 +1,7 @@
 import { Reader, Writer } from '@circlet/shared/codec/bytes.ts';
 import { type MajorityLoss, majorityLost } from '@circlet/shared/protocol/node-node/majority-loss.ts';
 import { lacksData, type Ring } from '@circlet/shared/ring/topology.ts';
-import { log, type Step, toPeer } from '../effects.ts';
+import { log, type Cycle, toPeer } from '../effects.ts';
 import type { Store } from '../store/store.ts';
 
 const RECORD = 'majority_loss';
@@ -50,29 +50,29 @@ export class MajorityLossAlarm {
   }
 
   /** Writes nothing, so that a node with a full disk can start. */
-  adopt(step: Step, ring: Ring, isMember: boolean): void {
+  adopt(cycle: Cycle, ring: Ring, isMember: boolean): void {
     this.ring = isMember ? ring : undefined;
-    this.check(step);
+    this.check(cycle);
   }
 
   isRecovering(peer: string, monoMs: number): boolean {
     return monoMs - (this.announcedMs.get(peer) ?? Number.NEGATIVE_INFINITY) < ANNOUNCED_MS;
   }
 
-  onWalTruncated(step: Step, peer: string): void {
-    this.announcedMs.set(peer, step.now.monoMs);
+  onWalTruncated(cycle: Cycle, peer: string): void {
+    this.announcedMs.set(peer, cycle.now.monoMs);
     if (!this.replicas.isRefilling || this.truncatedPeers.has(peer)) return;
     this.truncatedPeers.add(peer);
-    this.check(step);
+    this.check(cycle);
   }
 
   /** Runs once a second. */
-  tick(step: Step): void {
+  tick(cycle: Cycle): void {
     const { mayHaveLostCommits } = this.replicas;
-    if (mayHaveLostCommits !== this.hadLostCommits) this.check(step);
+    if (mayHaveLostCommits !== this.hadLostCommits) this.check(cycle);
     if (mayHaveLostCommits) {
       for (const { name } of this.ring?.topology.members ?? [])
-        if (name !== this.name) step.effects.push(toPeer(name, { kind: 'walTruncated' }));
+        if (name !== this.name) cycle.effects.push(toPeer(name, { kind: 'walTruncated' }));
     }
     if (this.isSaved || this.loss === undefined || this.store.readOnly) return;
     const writer = new Writer();
@@ -81,7 +81,7 @@ export class MajorityLossAlarm {
     this.isSaved = true;
   }
 
-  private check(step: Step): void {
+  private check(cycle: Cycle): void {
     const { ring, replicas, affected: before } = this;
     this.hadLostCommits = replicas.mayHaveLostCommits;
     if (!replicas.isRefilling) this.truncatedPeers.clear();
@@ -91,9 +91,9 @@ export class MajorityLossAlarm {
     this.affected = new Set(lost.keys());
     if ([...lost.keys()].every((vnode) => before.has(vnode))) return;
     const nodes = [...new Set([...lost.values()].flat())].toSorted();
-    this.loss = { atMs: Math.max(0, Math.floor(step.now.wallMs)), vnodes: lost.size, nodes };
+    this.loss = { atMs: Math.max(0, Math.floor(cycle.now.wallMs)), vnodes: lost.size, nodes };
     this.isSaved = false;
-    step.effects.push(log('alarm', 'majority_lost', { vnodes: lost.size, nodes: nodes.join(',') }));
+    cycle.effects.push(log('alarm', 'majority_lost', { vnodes: lost.size, nodes: nodes.join(',') }));
   }
 }
 

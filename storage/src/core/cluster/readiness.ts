@@ -1,5 +1,5 @@
 import type { Ring } from '@circlet/shared/ring/topology.ts';
-import { after, log, send, type Step } from '../effects.ts';
+import { after, log, send, type Cycle } from '../effects.ts';
 import type { MarkWait } from './mark-wait.ts';
 import type { SplitBrainGuard } from './split-brain-guard.ts';
 
@@ -17,8 +17,8 @@ const PEER_WAIT_MS = 2_000;
  */
 export class Readiness {
   isConnected = false;
-  /** The current or most recent step: readiness is also queried between events. */
-  private readonly step: Step;
+  /** The current or most recent cycle: readiness is also queried between events. */
+  private readonly cycle: Cycle;
   private readonly self: string;
   private readonly guard: SplitBrainGuard;
   private readonly markWait: MarkWait;
@@ -32,14 +32,14 @@ export class Readiness {
   private wasReady = false;
 
   constructor(
-    step: Step,
+    cycle: Cycle,
     self: string,
     guard: SplitBrainGuard,
     markWait: MarkWait,
     peerWaitMs = PEER_WAIT_MS,
   ) {
     this.peerWaitMs = peerWaitMs;
-    this.step = step;
+    this.cycle = cycle;
     this.self = self;
     this.guard = guard;
     this.markWait = markWait;
@@ -73,7 +73,7 @@ export class Readiness {
   private get isReachable(): boolean {
     if (this.selfAckMs === undefined || (this.isMember && !this.markWait.isOver)) return false;
     const isAlone = this.ring?.topology.members.length === 1;
-    return isAlone || this.hasPeerMessage || this.step.now.monoMs - this.selfAckMs >= this.peerWaitMs;
+    return isAlone || this.hasPeerMessage || this.cycle.now.monoMs - this.selfAckMs >= this.peerWaitMs;
   }
 
   adopt(ring: Ring, isMember: boolean): void {
@@ -102,7 +102,7 @@ export class Readiness {
    * not prove that.
    */
   probeSelf(): void {
-    const { effects, now } = this.step;
+    const { effects, now } = this.cycle;
     if (!this.isConnected || this.ring === undefined) return;
     const self = { role: 'storage' as const, name: this.self };
     effects.push(send(self, { kind: 'heartbeat', id: 0, sentMs: Math.floor(now.monoMs) }));
@@ -110,7 +110,7 @@ export class Readiness {
   }
 
   onSelfHeartbeatAck(): void {
-    this.selfAckMs ??= this.step.now.monoMs;
+    this.selfAckMs ??= this.cycle.now.monoMs;
     this.logIfChanged();
   }
 
@@ -121,7 +121,7 @@ export class Readiness {
 
   check(): void {
     if (this.selfAckMs === undefined) this.probeSelf();
-    else if (!this.isReachable) this.step.effects.push(after(PROBE_RETRY_MS, { kind: 'readiness' }));
+    else if (!this.isReachable) this.cycle.effects.push(after(PROBE_RETRY_MS, { kind: 'readiness' }));
     this.logIfChanged();
   }
 
@@ -130,6 +130,6 @@ export class Readiness {
     const { ready } = this;
     if (ready === this.wasReady) return;
     this.wasReady = ready;
-    this.step.effects.push(log('info', ready ? 'ready' : 'not_ready'));
+    this.cycle.effects.push(log('info', ready ? 'ready' : 'not_ready'));
   }
 }

@@ -3,7 +3,7 @@ import { equalBytes } from '@circlet/shared/codec/bytes.ts';
 import type { FrameHeader } from '@circlet/shared/protocol/frame.ts';
 import { TopologySightings } from '@circlet/shared/ring/topology-sightings.ts';
 import { encodeTopology, type Ring, type Topology } from '@circlet/shared/ring/topology.ts';
-import { log, type Step } from '../effects.ts';
+import { log, type Cycle } from '../effects.ts';
 
 /**
  * Decides whether this node may act on its topology, given the topologies that other storage nodes report
@@ -35,14 +35,14 @@ export class SplitBrainGuard {
     return this.rival !== undefined;
   }
 
-  adopt(ring: Ring, isMember: boolean, step: Step): void {
+  adopt(ring: Ring, isMember: boolean, cycle: Cycle): void {
     this.ring = ring;
     this.rival = undefined;
-    if (isMember) this.onSameTopology(this.self, step);
+    if (isMember) this.onSameTopology(this.self, cycle);
   }
 
   /** Records that a node uses our topology. */
-  onSameTopology(name: string, { now }: Step): void {
+  onSameTopology(name: string, { now }: Cycle): void {
     const { ring, rival } = this;
     if (ring === undefined) return;
     this.sightings.record(name, ring.topology.generation, ring.digest, now.monoMs);
@@ -50,18 +50,18 @@ export class SplitBrainGuard {
   }
 
   /** Compares a peer's topology of our epoch with ours, and raises a conflict if they differ. */
-  compare(step: Step, name: string, topology: Topology): void {
+  compare(cycle: Cycle, name: string, topology: Topology): void {
     const { bytes, topology: ours } = must(this.ring, 'a node that compares topologies has one');
     if (this.conflicted || equalBytes(encodeTopology(topology), bytes)) return;
     this.conflicted = true;
-    step.effects.push(log('alarm', 'topology_conflict', { epoch: ours.epoch, with: name }));
+    cycle.effects.push(log('alarm', 'topology_conflict', { epoch: ours.epoch, with: name }));
   }
 
   /**
    * Returns whether the sender recently reported a topology of another generation. Its messages are then
    * ignored.
    */
-  isOfOtherGeneration({ name, topology }: FrameHeader, { now }: Step): boolean {
+  isOfOtherGeneration({ name, topology }: FrameHeader, { now }: Cycle): boolean {
     const generation = this.sightings.generationOf(name, topology, now.monoMs - RECENT_MS);
     return generation !== undefined && generation !== this.ring?.topology.generation;
   }
@@ -70,16 +70,16 @@ export class SplitBrainGuard {
    * Records that a peer uses a topology of another generation. Returns whether that generation outnumbers
    * ours.
    */
-  onOtherGeneration(step: Step, { name, topology: digest }: FrameHeader, topology: Topology): boolean {
+  onOtherGeneration(cycle: Cycle, { name, topology: digest }: FrameHeader, topology: Topology): boolean {
     if (this.sightings.generationOf(name, digest, Number.NEGATIVE_INFINITY) === undefined)
-      step.effects.push(log('warn', 'topology_of_another_cluster', { from: name }));
-    this.sightings.record(name, topology.generation, digest, step.now.monoMs);
+      cycle.effects.push(log('warn', 'topology_of_another_cluster', { from: name }));
+    this.sightings.record(name, topology.generation, digest, cycle.now.monoMs);
     return this.isOutnumberedBy(topology);
   }
 
-  stop(step: Step, rival: Topology): void {
+  stop(cycle: Cycle, rival: Topology): void {
     if (this.rival === undefined)
-      step.effects.push(log('alarm', 'disk_of_former_cluster', { reason: FORMER_CLUSTER_ADVICE }));
+      cycle.effects.push(log('alarm', 'disk_of_former_cluster', { reason: FORMER_CLUSTER_ADVICE }));
     this.rival = rival;
   }
 

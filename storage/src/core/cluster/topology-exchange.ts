@@ -1,6 +1,6 @@
 import { addressOf, type FrameHeader } from '@circlet/shared/protocol/frame.ts';
 import { decodeTopology, NO_TOPOLOGY, type Ring, type Topology } from '@circlet/shared/ring/topology.ts';
-import { send, type Step } from '../effects.ts';
+import { send, type Cycle } from '../effects.ts';
 import type { Readiness } from './readiness.ts';
 import type { SplitBrainGuard } from './split-brain-guard.ts';
 
@@ -48,28 +48,28 @@ export class TopologyExchange {
    * requests the sender's. With different topologies of one epoch, a coordinator counts as behind, because it
    * only learns topologies; a storage node must send its own for comparison.
    */
-  isShared(step: Step, from: FrameHeader): boolean {
+  isShared(cycle: Cycle, from: FrameHeader): boolean {
     const epoch = this.ring?.topology.epoch ?? 0;
     if (from.epoch === epoch && from.topology === (this.ring?.digest ?? NO_TOPOLOGY)) return true;
     const isBehind = from.epoch < epoch || (from.epoch === epoch && from.role === 'coordinator');
-    if (isBehind) this.sendTopology(step, from);
-    else this.requestTopology(step, from);
+    if (isBehind) this.sendTopology(cycle, from);
+    else this.requestTopology(cycle, from);
     return false;
   }
 
-  requestTopology(step: Step, to: FrameHeader): void {
-    step.effects.push(send(addressOf(to), { kind: 'topologyRequest' }));
+  requestTopology(cycle: Cycle, to: FrameHeader): void {
+    cycle.effects.push(send(addressOf(to), { kind: 'topologyRequest' }));
   }
 
-  sendTopology(step: Step, to: FrameHeader): void {
+  sendTopology(cycle: Cycle, to: FrameHeader): void {
     const { ring, isMember } = this;
     // Stay silent if our name belongs to another disk in this topology: receivers count responses by node
     // name.
     if (ring === undefined || (ring.member(this.self.name) !== undefined && !isMember)) return;
-    step.effects.push(send(addressOf(to), { kind: 'topologyResponse', document: ring.bytes }));
+    cycle.effects.push(send(addressOf(to), { kind: 'topologyResponse', document: ring.bytes }));
   }
 
-  onTopologyResponse(step: Step, from: FrameHeader, document: Uint8Array): void {
+  onTopologyResponse(cycle: Cycle, from: FrameHeader, document: Uint8Array): void {
     const topology = decodeTopology(document);
     // A response addressed to an earlier boot may come from a cluster that no longer exists.
     if (topology.cluster !== this.self.cluster || from.toBoot !== this.self.boot) return;
@@ -80,11 +80,11 @@ export class TopologyExchange {
       const isMember = topology.members.some(({ name }) => name === from.name);
       if (from.role === 'storage' && isMember) this.learn(topology);
     } else if (topology.generation !== ours.generation) {
-      this.onOtherGeneration(step, from, topology);
+      this.onOtherGeneration(cycle, from, topology);
     } else if (topology.epoch > ours.epoch) {
       this.learn(topology);
     } else if (topology.epoch === ours.epoch && from.role === 'storage') {
-      this.guard.compare(step, from.name, topology);
+      this.guard.compare(cycle, from.name, topology);
       this.readiness.logIfChanged();
     }
   }
@@ -93,12 +93,12 @@ export class TopologyExchange {
    * Handles a topology of another generation. Ours is sent back, since a sender with a higher epoch would
    * never request it.
    */
-  private onOtherGeneration(step: Step, from: FrameHeader, topology: Topology): void {
-    if (!this.guard.isOfOtherGeneration(from, step)) this.sendTopology(step, from);
-    if (from.role !== 'storage' || !this.guard.onOtherGeneration(step, from, topology)) return;
+  private onOtherGeneration(cycle: Cycle, from: FrameHeader, topology: Topology): void {
+    if (!this.guard.isOfOtherGeneration(from, cycle)) this.sendTopology(cycle, from);
+    if (from.role !== 'storage' || !this.guard.onOtherGeneration(cycle, from, topology)) return;
     // A non-member with no data of its own simply switches to the other generation.
     if (this.isBlank()) this.learn(topology);
-    else this.guard.stop(step, topology);
+    else this.guard.stop(cycle, topology);
     this.readiness.logIfChanged();
   }
 }

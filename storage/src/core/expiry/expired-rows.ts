@@ -4,7 +4,7 @@ import { outlineOf } from '@circlet/shared/causality/state-codec.ts';
 import { endOf } from '@circlet/shared/causality/ttl.ts';
 import type { QueriedRow, SweptRow } from '@circlet/shared/protocol/node-node/expiry.ts';
 import type { FullKey } from '@circlet/shared/ring/key.ts';
-import type { Step } from '../effects.ts';
+import type { Cycle } from '../effects.ts';
 import { mergeInto, NOT_A_HINT } from '../replica/replica.ts';
 import { isRow, type Replicas } from '../replica/replicas.ts';
 import { type Row, stateOf } from '../store/row.ts';
@@ -57,7 +57,7 @@ export function possiblyLiveRows(
 
 /** Turns the values that had expired by `expiredMs` into tombstones, in those rows that have not changed. */
 export function freeRows(
-  step: Step,
+  cycle: Cycle,
   { store, replicas }: { readonly store: Store; readonly replicas: Replicas },
   rows: readonly SweptRow[],
   expiredMs: number,
@@ -68,9 +68,9 @@ export function freeRows(
     const row = matchingRow(replicas, each);
     if (row === undefined) continue;
     const part = { state: asOf(stateOf(row), expiredMs), requires: [] };
-    const result = mergeInto(row, part, [], undefined, replicas.minter(step), NOT_A_HINT);
+    const result = mergeInto(row, part, [], undefined, replicas.minter(cycle), NOT_A_HINT);
     if (result.kind === 'merged')
-      replicas.storeMerged(step, 'rows', replicas.place(each.key).at, row, result);
+      replicas.storeMerged(cycle, 'rows', replicas.place(each.key).at, row, result);
   }
 }
 

@@ -5,7 +5,7 @@ import { addressOf, type FrameHeader } from '@circlet/shared/protocol/frame.ts';
 import type { MessageOf } from '@circlet/shared/protocol/message.ts';
 import { majorityOf } from '@circlet/shared/ring/too-few-members.ts';
 import type { Ring } from '@circlet/shared/ring/topology.ts';
-import { send, type Step, toPeer } from '../effects.ts';
+import { send, type Cycle, toPeer } from '../effects.ts';
 import { IN_FLIGHT_MS_MAX } from '../replica/replica.ts';
 import type { Replicas } from '../replica/replicas.ts';
 import { decodeRow, type Row } from '../store/row.ts';
@@ -116,39 +116,39 @@ export class Sweeper {
   }
 
   /** Runs once a second. */
-  tick(step: Step): void {
+  tick(cycle: Cycle): void {
     const { poll, sweep } = this;
-    const { monoMs } = step.now;
-    const wallMs = this.clock.wallMs(step.now);
+    const { monoMs } = cycle.now;
+    const wallMs = this.clock.wallMs(cycle.now);
     this.trackShortage(monoMs);
     if (!this.node.maySweep) this.abandon();
     else if (poll !== undefined) {
-      if (monoMs - poll.sinceMs >= POLL_MS) this.endPoll(step, poll);
+      if (monoMs - poll.sinceMs >= POLL_MS) this.endPoll(cycle, poll);
     } else if (sweep !== undefined) {
-      if (monoMs - sweep.sentMs >= BATCH_MS) this.giveUpOnBatches(step, sweep);
+      if (monoMs - sweep.sentMs >= BATCH_MS) this.giveUpOnBatches(cycle, sweep);
     } else if (monoMs >= this.nextPollMs) {
       this.nextPollMs = monoMs + EVERY_MS;
-      if (this.index.dueVnodes(wallMs - IN_FLIGHT_MS_MAX).length > 0) this.beginPoll(step);
+      if (this.index.dueVnodes(wallMs - IN_FLIGHT_MS_MAX).length > 0) this.beginPoll(cycle);
     }
   }
 
-  onPoll(step: Step, from: FrameHeader, { id }: MessageOf<'sweepPoll'>): void {
-    step.effects.push(send(addressOf(from), { kind: 'sweepPollAck', id, ...this.report(step) }));
+  onPoll(cycle: Cycle, from: FrameHeader, { id }: MessageOf<'sweepPoll'>): void {
+    cycle.effects.push(send(addressOf(from), { kind: 'sweepPollAck', id, ...this.report(cycle) }));
   }
 
-  onPollAck(step: Step, from: string, message: MessageOf<'sweepPollAck'>): void {
+  onPollAck(cycle: Cycle, from: string, message: MessageOf<'sweepPollAck'>): void {
     const { poll } = this;
     if (poll?.id !== message.id) return;
     poll.reports.set(from, message);
-    if (poll.reports.size === this.ring.topology.members.length) this.endPoll(step, poll);
+    if (poll.reports.size === this.ring.topology.members.length) this.endPoll(cycle, poll);
   }
 
-  onAck(step: Step, from: string, { id, differing }: MessageOf<'sweepAck'>): void {
+  onAck(cycle: Cycle, from: string, { id, differing }: MessageOf<'sweepAck'>): void {
     const { sweep } = this;
     const batch = sweep?.batches.get(id);
     if (sweep === undefined || batch?.awaited.delete(from) !== true) return;
     for (const i of differing) batch.differing.add(i);
-    this.advance(step, sweep);
+    this.advance(cycle, sweep);
   }
 
   private trackShortage(nowMs: number): void {
@@ -169,18 +169,18 @@ export class Sweeper {
     this.index.keepOnly((vnode) => this.sweeps(vnode));
   }
 
-  private report({ now }: Step): Report {
+  private report({ now }: Cycle): Report {
     return { wallMs: this.clock.wallMs(now), hinted: this.node.replicas.hints?.vnodes ?? [] };
   }
 
-  private beginPoll(step: Step): void {
+  private beginPoll(cycle: Cycle): void {
     const id = ++this.lastId;
-    this.poll = { id, sinceMs: step.now.monoMs, reports: new Map([[this.node.name, this.report(step)]]) };
+    this.poll = { id, sinceMs: cycle.now.monoMs, reports: new Map([[this.node.name, this.report(cycle)]]) };
     for (const { name } of this.ring.topology.members)
-      if (name !== this.node.name) step.effects.push(toPeer(name, { kind: 'sweepPoll', id }));
+      if (name !== this.node.name) cycle.effects.push(toPeer(name, { kind: 'sweepPoll', id }));
   }
 
-  private endPoll(step: Step, { reports }: Poll): void {
+  private endPoll(cycle: Cycle, { reports }: Poll): void {
     const { ring } = this;
     const { members, replicas } = ring.topology;
     this.poll = undefined;
@@ -204,11 +204,11 @@ export class Sweeper {
       sentMs: 0,
       coordinator,
     };
-    this.advance(step, this.sweep);
+    this.advance(cycle, this.sweep);
   }
 
   /** Completes the batches that all have acknowledged, and reads on once none is left. */
-  private advance(step: Step, sweep: Sweep): void {
+  private advance(cycle: Cycle, sweep: Sweep): void {
     const { expiredMs, batches } = sweep;
     for (const [id, batch] of batches) {
       if (batch.awaited.size > 0) continue;
@@ -217,18 +217,18 @@ export class Sweeper {
       const rows = batch.rows.filter((_, i) => !batch.differing.has(i));
       if (batch.asks === 'coordinator' || rows.length === 0) continue;
       if (batch.asks === 'holders') {
-        this.ask(step, sweep, 'replicas', rows);
+        this.ask(cycle, sweep, 'replicas', rows);
         continue;
       }
-      freeRows(step, this.node, rows, expiredMs);
+      freeRows(cycle, this.node, rows, expiredMs);
       // Anti-entropy brings the tombstones to a replica that misses this.
       for (const peer of this.peersOf(sweep))
-        step.effects.push(toPeer(peer, { kind: 'sweepFree', expiredMs, rows }));
+        cycle.effects.push(toPeer(peer, { kind: 'sweepFree', expiredMs, rows }));
     }
-    if (batches.size === 0) this.node.runner.submit(step, 'sweep', (later, size) => this.read(later, size));
+    if (batches.size === 0) this.node.runner.submit(cycle, 'sweep', (later, size) => this.read(later, size));
   }
 
-  private read(step: Step, size: SliceSize): Work | undefined {
+  private read(cycle: Cycle, size: SliceSize): Work | undefined {
     const { sweep } = this;
     if (sweep?.ranges?.length === 0) {
       sweep.vnodes.shift();
@@ -263,36 +263,36 @@ export class Sweeper {
         else this.index.add(at.prefix, firstMs);
       }
     }
-    this.sendBatches(step, sweep, due);
-    this.advance(step, sweep);
+    this.sendBatches(cycle, sweep, due);
+    this.advance(cycle, sweep);
     return { ...work, rowsWritten: due.length };
   }
 
-  private sendBatches(step: Step, sweep: Sweep, due: Batch['rows']): void {
+  private sendBatches(cycle: Cycle, sweep: Sweep, due: Batch['rows']): void {
     const { coordinator, batches, expiredMs } = sweep;
-    sweep.sentMs = step.now.monoMs;
+    sweep.sentMs = cycle.now.monoMs;
     for (const [isAtomic, rows] of Map.groupBy(due, ({ key }) => isAtomicKey(key))) {
-      if (!isAtomic) this.ask(step, sweep, sweep.byValue ? 'holders' : 'replicas', rows);
+      if (!isAtomic) this.ask(cycle, sweep, sweep.byValue ? 'holders' : 'replicas', rows);
       else if (coordinator === undefined) this.leaveForLater(rows);
       else {
         const id = ++this.lastId;
         const keys = rows.map(({ key }) => key);
         batches.set(id, { asks: 'coordinator', rows, awaited: new Set([coordinator]), differing: new Set() });
-        step.effects.push(
+        cycle.effects.push(
           send({ role: 'coordinator', name: coordinator }, { kind: 'sweepAtomic', id, expiredMs, keys }),
         );
       }
     }
   }
 
-  private ask(step: Step, sweep: Sweep, asks: 'holders' | 'replicas', rows: Batch['rows']): void {
+  private ask(cycle: Cycle, sweep: Sweep, asks: 'holders' | 'replicas', rows: Batch['rows']): void {
     const { byValue, expiredMs } = sweep;
     const id = ++this.lastId;
     const awaited = new Set(asks === 'holders' ? this.holdersOf(sweep) : this.peersOf(sweep));
     const differing = new Set(byValue && possiblyLiveRows(this.node.replicas, rows, expiredMs));
     sweep.batches.set(id, { asks, rows, awaited, differing });
     for (const peer of awaited)
-      step.effects.push(
+      cycle.effects.push(
         toPeer(
           peer,
           byValue ? { kind: 'sweepQuery', id, expiredMs, rows } : { kind: 'sweepCheck', id, rows },
@@ -301,7 +301,7 @@ export class Sweeper {
   }
 
   /** A silent replica ends the sweep. A silent coordinator only leaves its atomic keys to the next one. */
-  private giveUpOnBatches(step: Step, sweep: Sweep): void {
+  private giveUpOnBatches(cycle: Cycle, sweep: Sweep): void {
     for (const [id, { asks, rows }] of sweep.batches) {
       if (asks !== 'coordinator') {
         this.wasQueryIgnored = sweep.byValue !== undefined;
@@ -310,7 +310,7 @@ export class Sweeper {
       this.leaveForLater(rows);
       sweep.batches.delete(id);
       sweep.coordinator = undefined;
-      this.advance(step, sweep);
+      this.advance(cycle, sweep);
     }
   }
 

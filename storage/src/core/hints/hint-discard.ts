@@ -1,5 +1,5 @@
 import type { DiscardRequest, DiscardResponse } from '@circlet/shared/protocol/operator-node/hint-discard.ts';
-import { log, type Step } from '../effects.ts';
+import { log, type Cycle } from '../effects.ts';
 import type { HintLedger, HintObserver } from './hint-ledger.ts';
 import type { Locator, Store } from '../store/store.ts';
 
@@ -31,20 +31,20 @@ export class HintDiscard {
    * Returns a new preview if the request names none, and otherwise discards the next slice of the named
    * preview.
    */
-  onRequest(step: Step, { id, target, previewId }: DiscardRequest): DiscardResponse {
+  onRequest(cycle: Cycle, { id, target, previewId }: DiscardRequest): DiscardResponse {
     const { hints, preview } = this;
     const response = { id, previewId: previewId ?? 0, keys: 0, bytes: 0, oldestAgeMs: 0 };
     if (hints === undefined) return { ...response, status: 'outdated' };
-    if (previewId === undefined) return { ...response, ...this.startPreview(step, hints, target) };
+    if (previewId === undefined) return { ...response, ...this.startPreview(cycle, hints, target) };
     if (preview?.id !== previewId || preview.target !== target || preview.isOverfull)
       return { ...response, status: 'outdated' };
     if (this.store.readOnly) return { ...response, status: 'read_only' };
-    if (!preview.isDone) discardSlice(step, hints, preview);
+    if (!preview.isDone) discardSlice(cycle, hints, preview);
     const { isDone, keys, bytes } = preview;
     return { ...response, status: isDone ? 'lost' : 'losing', keys, bytes };
   }
 
-  private startPreview({ now }: Step, hints: HintLedger, target: string): Omit<DiscardResponse, 'id'> {
+  private startPreview({ now }: Cycle, hints: HintLedger, target: string): Omit<DiscardResponse, 'id'> {
     const preview = new Preview(++this.lastPreviewId, target);
     this.preview = preview;
     hints.observer = preview;
@@ -86,14 +86,14 @@ class Preview implements HintObserver {
   readonly isSpared = ({ prefix }: Locator): boolean => this.written.has(prefix);
 }
 
-function discardSlice(step: Step, hints: HintLedger, preview: Preview): void {
+function discardSlice(cycle: Cycle, hints: HintLedger, preview: Preview): void {
   const { target } = preview;
   const { keys, bytes, reached } = hints.discard(target, preview.reached, preview.isSpared);
   preview.keys += keys;
   preview.bytes += bytes;
   preview.reached = reached;
   preview.isDone = reached === undefined;
-  if (keys > 0) step.effects.push(log('alarm', 'hints_discarded', { target, hints: keys, bytes }));
+  if (keys > 0) cycle.effects.push(log('alarm', 'hints_discarded', { target, hints: keys, bytes }));
 }
 
 /** Bounds the set to a few megabytes. */

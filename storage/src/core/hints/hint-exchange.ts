@@ -3,7 +3,7 @@ import type { MessageOf } from '@circlet/shared/protocol/message.ts';
 import { checkFullKey } from '@circlet/shared/ring/key.ts';
 import { Inbox } from '../background/inbox.ts';
 import type { Slice, Runner } from '../background/runner.ts';
-import { log, toPeer, type Step } from '../effects.ts';
+import { log, toPeer, type Cycle } from '../effects.ts';
 import type { HintLedger } from './hint-ledger.ts';
 import { HintPulls } from './hint-pull.ts';
 import { HintDeliveryErrors } from './hint-delivery-errors.ts';
@@ -50,26 +50,26 @@ export class HintExchange {
   }
 
   /** Returns the peers that hold hints for this node. */
-  hintHolders({ now }: Step): readonly string[] {
+  hintHolders({ now }: Cycle): readonly string[] {
     return this.pulls.holders(now.monoMs);
   }
 
   /** Offers hints to every live target, and advances the ledger's background scan. Called once a second. */
-  offerAll(step: Step, isAlive: (name: string) => boolean): void {
+  offerAll(cycle: Cycle, isAlive: (name: string) => boolean): void {
     if (this.hints === undefined) return;
     const lost = this.hints.scanSlice();
-    if (lost > 0) step.effects.push(log('alarm', 'hint_lost', { hints: lost }));
+    if (lost > 0) cycle.effects.push(log('alarm', 'hint_lost', { hints: lost }));
     const { backlogs } = this.hints;
     this.errors.retain((target) => backlogs.some((backlog) => backlog.target === target));
     for (const { target } of backlogs) {
-      if (!isAlive(target)) this.errors.record(target, 'away', step.now.monoMs);
-      else if (this.store.readOnly) this.errors.record(target, 'holder_full', step.now.monoMs);
-      else this.offer(step, target);
+      if (!isAlive(target)) this.errors.record(target, 'away', cycle.now.monoMs);
+      else if (this.store.readOnly) this.errors.record(target, 'holder_full', cycle.now.monoMs);
+      else this.offer(cycle, target);
     }
   }
 
   /** Returns a summary of the hints held for each target, for operators. */
-  held({ now }: Step): HeartbeatAck['hintsHeld'] {
+  held({ now }: Cycle): HeartbeatAck['hintsHeld'] {
     return (this.hints?.backlogs ?? []).map(({ target, keys, bytes, oldestAtMs }) => ({
       target,
       keys,
@@ -79,37 +79,37 @@ export class HintExchange {
     }));
   }
 
-  offer(step: Step, target: string): void {
+  offer(cycle: Cycle, target: string): void {
     const keys = this.hints?.countFor(target) ?? 0;
     if (keys === 0 || this.store.readOnly) return;
-    step.effects.push(toPeer(target, { kind: 'hintOffer', keys }));
-    this.errors.onOffer(target, step.now.monoMs);
+    cycle.effects.push(toPeer(target, { kind: 'hintOffer', keys }));
+    this.errors.onOffer(target, cycle.now.monoMs);
   }
 
   /** Handles a hint message. The caller has checked that the sender uses our topology. */
-  receive(step: Step, from: string, boot: string, message: HintMessage): void {
+  receive(cycle: Cycle, from: string, boot: string, message: HintMessage): void {
     switch (message.kind) {
       case 'hintOffer': {
         if (!this.store.hasRoomFor('copies')) {
-          this.pulls.decline(from, message.keys, step.now.monoMs);
-          if (message.keys > 0) step.effects.push(toPeer(from, { kind: 'hintRefused', why: 'full' }));
+          this.pulls.decline(from, message.keys, cycle.now.monoMs);
+          if (message.keys > 0) cycle.effects.push(toPeer(from, { kind: 'hintRefused', why: 'full' }));
           return;
         }
-        if (this.inbox.hasFrom(from)) this.pulls.extend(from, step.now.monoMs);
-        const pull = this.pulls.onOffer(from, message.keys, step.now.monoMs);
-        if (pull !== undefined) step.effects.push(toPeer(from, { kind: 'hintPull', ...pull }));
+        if (this.inbox.hasFrom(from)) this.pulls.extend(from, cycle.now.monoMs);
+        const pull = this.pulls.onOffer(from, message.keys, cycle.now.monoMs);
+        if (pull !== undefined) cycle.effects.push(toPeer(from, { kind: 'hintPull', ...pull }));
         return;
       }
       case 'hintPull':
         this.errors.onPull(from);
         this.pulledBy.set(from, boot);
         if (message.after.length > 0) checkFullKey(message.after);
-        this.runner.submit(step, 'hint_page', this.respondTo(from, message), from);
+        this.runner.submit(cycle, 'hint_page', this.respondTo(from, message), from);
         return;
       case 'hintPage':
         if (!this.pulls.expects(from, message)) return;
         this.inbox.add(
-          step,
+          cycle,
           message.entries,
           (later, entries, isLast) =>
             this.onPage(later, from, { ...message, entries, more: message.more || !isLast }),
@@ -122,31 +122,32 @@ export class HintExchange {
         if (this.store.readOnly) return;
         if (this.pulledBy.get(from) === boot)
           for (const { key, digest } of message.entries) this.hints?.markDelivered(from, key, digest);
-        if (this.hints?.countFor(from) === 0) step.effects.push(toPeer(from, { kind: 'hintOffer', keys: 0 }));
+        if (this.hints?.countFor(from) === 0)
+          cycle.effects.push(toPeer(from, { kind: 'hintOffer', keys: 0 }));
         return;
       case 'hintRefused':
-        if ((this.hints?.countFor(from) ?? 0) > 0) this.errors.record(from, message.why, step.now.monoMs);
+        if ((this.hints?.countFor(from) ?? 0) > 0) this.errors.record(from, message.why, cycle.now.monoMs);
     }
   }
 
   private respondTo(target: string, { id, after }: MessageOf<'hintPull'>): Slice {
-    return (step, size) => {
+    return (cycle, size) => {
       if (this.hints === undefined) return undefined;
       const { pages, work } = this.hints.page(target, after, size);
-      for (const page of pages) step.effects.push(toPeer(target, { kind: 'hintPage', id, ...page }));
+      for (const page of pages) cycle.effects.push(toPeer(target, { kind: 'hintPage', id, ...page }));
       return work;
     };
   }
 
-  private onPage(step: Step, from: string, page: MessageOf<'hintPage'>): void {
+  private onPage(cycle: Cycle, from: string, page: MessageOf<'hintPage'>): void {
     if (!this.pulls.expects(from, page) || !this.store.hasRoomFor('copies')) return;
-    const merged = this.replicas.mergeFromPeer(step, from, page.entries);
+    const merged = this.replicas.mergeFromPeer(cycle, from, page.entries);
     if (merged === undefined || merged.length < page.entries.length)
-      step.effects.push(toPeer(from, { kind: 'hintRefused', why: 'unmerged' }));
+      cycle.effects.push(toPeer(from, { kind: 'hintRefused', why: 'unmerged' }));
     if (merged === undefined) return;
     const entries = merged.map(({ entry }) => entry);
-    const { ack, pull } = this.pulls.onPageMerged(from, page, entries, step.now.monoMs);
-    if (ack.entries.length > 0) step.effects.push(toPeer(from, { kind: 'hintAck', ...ack }));
-    if (pull !== undefined) step.effects.push(toPeer(from, { kind: 'hintPull', ...pull }));
+    const { ack, pull } = this.pulls.onPageMerged(from, page, entries, cycle.now.monoMs);
+    if (ack.entries.length > 0) cycle.effects.push(toPeer(from, { kind: 'hintAck', ...ack }));
+    if (pull !== undefined) cycle.effects.push(toPeer(from, { kind: 'hintPull', ...pull }));
   }
 }

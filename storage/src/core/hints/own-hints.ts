@@ -1,5 +1,5 @@
 import type { Ring } from '@circlet/shared/ring/topology.ts';
-import type { Step } from '../effects.ts';
+import type { Cycle } from '../effects.ts';
 import type { HintLedger } from './hint-ledger.ts';
 import type { Replicas } from '../replica/replicas.ts';
 import { decodeRow } from '../store/row.ts';
@@ -37,20 +37,20 @@ export class OwnHints {
     return this.scan.isDone || this.hints.held === 0;
   }
 
-  runSlice(step: Step, size: SliceSize): Work | undefined {
+  runSlice(cycle: Cycle, size: SliceSize): Work | undefined {
     if (this.store.readOnly) return undefined;
     return this.scan.runSlice(size, (entries) => {
-      for (const entry of entries) this.mergeHint(step, entry);
+      for (const entry of entries) this.mergeHint(cycle, entry);
     });
   }
 
   /** Merges one hint. The hint stays for its other targets. */
-  private mergeHint(step: Step, entry: Entry): void {
+  private mergeHint(cycle: Cycle, entry: Entry): void {
     if (entry.kind === 'corrupt') return;
     const { key } = entry.at;
     const row = decodeRow(entry.value);
     const parts = partsOfRow(key, row);
-    const merged = this.replicas.mergeFromPeer(step, this.name, parts);
+    const merged = this.replicas.mergeFromPeer(cycle, this.name, parts);
     if (merged?.length === parts.length) this.hints.markDelivered(this.name, key, row.digest);
   }
 }

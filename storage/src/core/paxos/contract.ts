@@ -16,7 +16,7 @@ export interface OutboundMessage {
 
 export interface PaxosOutcome {
   readonly outbound: readonly OutboundMessage[];
-  /** The chosen topology of the next epoch. The caller must adopt it in this step. */
+  /** The chosen topology of the next epoch. The caller must adopt it in this cycle. */
   readonly chosen: Topology | undefined;
 }
 

@@ -11,7 +11,7 @@ import type {
 } from '@circlet/shared/protocol/node-node/paxos.ts';
 import type { Ring, Topology } from '@circlet/shared/ring/topology.ts';
 import { accept, NO_VOTE, promise, readVote, type Vote, type VoteStore, writeVote } from './acceptor.ts';
-import { withAcceptor, type Attempt, newAttempt, highestAccepted, withPromise } from './attempt.ts';
+import { withAcceptor, type BallotVotes, noVotes, highestAccepted, withPromise } from './ballot-votes.ts';
 import { higher, outbid, sameBallot } from './ballot.ts';
 import type {
   TopologyPaxosOptions,
@@ -35,7 +35,7 @@ import { Voters } from './voters.ts';
  *     |       |                    |
  *     +-------+-- outbid, timeout -+
  *
- * - The acceptor's state is committed with the step, before any response is sent. All other state may be
+ * - The acceptor's state is committed with the cycle, before any response is sent. All other state may be
  *   lost.
  * - Only acceptors propose. A new ballot is therefore above every ballot that the node has ever started, and
  *   the proposer needs no durable record of its own.
@@ -55,7 +55,7 @@ export class TopologyPaxos {
   /** A copy of the vote in the store. */
   private vote: Vote = NO_VOTE;
   /** This node's running ballot. It has a document only after a majority has promised. */
-  private attempt: Attempt | undefined;
+  private votes: BallotVotes | undefined;
   /** The highest ballot for which an acceptor refused one of this node's ballots. */
   private refusedFor: Ballot | undefined;
   /** The document that this node was asked to propose. It is set exactly while `status` is `running`. */
@@ -87,7 +87,7 @@ export class TopologyPaxos {
     this.resolvePlan(ring);
     this.voters = new Voters(ring);
     this.vote = readVote(this.store, this.voters.instance);
-    this.attempt = undefined;
+    this.votes = undefined;
     this.refusedFor = undefined;
     this.failedBallots = 0;
     this.resetTimer(nowMs);
@@ -113,7 +113,7 @@ export class TopologyPaxos {
     this.status = 'running';
     this.plannedMs = nowMs;
     // If a ballot is still collecting promises, reuse it: its promises are valid for any plan.
-    const isOpen = this.attempt !== undefined && this.attempt.document === undefined && !this.isOutbid;
+    const isOpen = this.votes !== undefined && this.votes.document === undefined && !this.isOutbid;
     if (!isOpen) this.startBallot(out, nowMs);
     return { ...out, refused: undefined };
   }
@@ -122,11 +122,11 @@ export class TopologyPaxos {
   tick(nowMs: number): PaxosOutcome {
     this.assertInvariants();
     const out = emptyOutcome();
-    if (this.attempt?.document === undefined) this.expirePlan(nowMs);
+    if (this.votes?.document === undefined) this.expirePlan(nowMs);
     const hasReason = this.plan !== undefined || this.vote.promised !== undefined;
     if (!hasReason || nowMs < this.dueMs || this.store.readOnly) return out;
-    if (this.attempt === undefined || this.isOutbid) this.startBallot(out, nowMs);
-    else this.sendRequests(out, this.attempt, nowMs);
+    if (this.votes === undefined || this.isOutbid) this.startBallot(out, nowMs);
+    else this.sendRequests(out, this.votes, nowMs);
     return out;
   }
 
@@ -141,17 +141,17 @@ export class TopologyPaxos {
   ): PaxosOutcome & { readonly verdict: PaxosVerdict } {
     const out = emptyOutcome();
     const rejection = this.checkInstance(from, message);
-    if (rejection === undefined && this.attempt?.document === undefined) this.noteAlive([from]);
+    if (rejection === undefined && this.votes?.document === undefined) this.noteAlive([from]);
     const verdict = rejection ?? this.dispatch(out, from, message, nowMs);
     return { ...out, verdict };
   }
 
   private assertInvariants(): void {
-    const { attempt, plan, status } = this;
+    const { votes, plan, status } = this;
     assert((plan !== undefined) === (status === 'running'), 'a proposal runs exactly while it has a plan');
-    assert(attempt === undefined || attempt.ballot.node === this.self, 'a node runs only its own ballots');
+    assert(votes === undefined || votes.ballot.node === this.self, 'a node runs only its own ballots');
     assert(
-      attempt?.document === undefined || attempt.promises.size >= this.currentVoters.majority,
+      votes?.document === undefined || votes.promises.size >= this.currentVoters.majority,
       'a ballot has a document only after a majority has promised',
     );
   }
@@ -244,15 +244,15 @@ export class TopologyPaxos {
   private startBallot(out: OutcomeDraft, nowMs: number): void {
     const ballot = outbid(this.highest, this.self);
     if (ballot === undefined) return;
-    if (this.attempt !== undefined) this.failedBallots++;
-    this.attempt = newAttempt(ballot);
-    this.sendRequests(out, this.attempt, nowMs);
+    if (this.votes !== undefined) this.failedBallots++;
+    this.votes = noVotes(ballot);
+    this.sendRequests(out, this.votes, nowMs);
   }
 
   /** Sends the current phase's request to every voter that has not responded to it yet. */
   private sendRequests(
     out: OutcomeDraft,
-    { ballot, promises, document, acceptors }: Attempt,
+    { ballot, promises, document, acceptors }: BallotVotes,
     nowMs: number,
   ): void {
     const { instance, names } = this.currentVoters;
@@ -273,28 +273,28 @@ export class TopologyPaxos {
     nowMs: number,
   ): PaxosVerdict {
     if (accepted !== undefined) this.currentVoters.successor(accepted.document);
-    if (!sameBallot(this.attempt?.ballot, ballot)) return 'late';
-    const before = must(this.attempt, 'an attempt is running');
+    if (!sameBallot(this.votes?.ballot, ballot)) return 'late';
+    const before = must(this.votes, 'an votes is running');
     if (before.document !== undefined) return 'late';
     const updated = withPromise(before, from, accepted);
-    this.attempt = updated;
+    this.votes = updated;
     if (updated.promises.size < this.currentVoters.majority) return 'taken';
     this.expirePlan(nowMs);
     this.noteAlive([...updated.promises.keys()]);
     const document = highestAccepted(updated) ?? this.plan ?? this.currentVoters.unchanged;
-    this.attempt = { ...updated, document };
-    this.sendRequests(out, this.attempt, nowMs);
+    this.votes = { ...updated, document };
+    this.sendRequests(out, this.votes, nowMs);
     return 'taken';
   }
 
   private onAccepted(out: OutcomeDraft, from: string, { instance, ballot }: EpochAccepted): PaxosVerdict {
-    const { attempt: before, currentVoters } = this;
+    const { votes: before, currentVoters } = this;
     if (before?.document === undefined || !sameBallot(before.ballot, ballot)) return 'late';
     const { document } = before;
     const updated = withAcceptor(before, from);
-    this.attempt = updated;
+    this.votes = updated;
     if (updated.acceptors.size < currentVoters.majority) return 'taken';
-    this.attempt = undefined;
+    this.votes = undefined;
     out.chosen = currentVoters.successor(document);
     for (const to of currentVoters.members) {
       if (to !== this.self) out.outbound.push({ to, message: { kind: 'epochChosen', instance, document } });
@@ -307,7 +307,7 @@ export class TopologyPaxos {
    * acceptor's promise.
    */
   private onRefused({ ballot, promised }: EpochRefused, nowMs: number): PaxosVerdict {
-    if (!sameBallot(this.attempt?.ballot, ballot)) return 'late';
+    if (!sameBallot(this.votes?.ballot, ballot)) return 'late';
     this.refusedFor = higher(this.refusedFor, promised);
     this.resetTimer(nowMs);
     return 'taken';
@@ -345,20 +345,19 @@ export class TopologyPaxos {
   }
 
   private get isOutbid(): boolean {
-    const { attempt } = this;
-    return attempt !== undefined && !sameBallot(higher(this.highest, attempt.ballot), attempt.ballot);
+    const { votes } = this;
+    return votes !== undefined && !sameBallot(higher(this.highest, votes.ballot), votes.ballot);
   }
 
   private resetTimer(nowMs: number): void {
-    const { plan, vote, attempt, isOutbid } = this;
+    const { plan, vote, votes, isOutbid } = this;
     const jitter = 1 + this.random();
     const waitMs = jitter * WAIT_MS * (isOutbid ? 2 ** Math.min(this.failedBallots, DOUBLINGS_MAX) : 1);
     // The plan must outlast the wait by enough time for one ballot.
     const willHavePlan = plan !== undefined && nowMs + waitMs + WAIT_MS - this.plannedMs <= PLAN_MS;
     // Another node's plan may still win, even on slow disks. Propose the unchanged topology only after that
     // plan must have expired.
-    const hasPromisedOnly =
-      !willHavePlan && vote.accepted === undefined && (attempt === undefined || isOutbid);
+    const hasPromisedOnly = !willHavePlan && vote.accepted === undefined && (votes === undefined || isOutbid);
     this.dueMs = nowMs + (hasPromisedOnly ? jitter * 2 * PLAN_MS : waitMs);
   }
 
@@ -369,7 +368,7 @@ export class TopologyPaxos {
   }
 
   /**
-   * Queues a message. A message to this node itself is handled at once, in the same step, by the same code as
+   * Queues a message. A message to this node itself is handled at once, in the same cycle, by the same code as
    * any other.
    */
   private send(out: OutcomeDraft, to: string, message: PaxosMessage, nowMs: number): void {

@@ -101,7 +101,7 @@ export class Pruner {
     return this.isDone ? undefined : shareUpTo(this.cursor);
   }
 
-  /** Runs one step of the background pass. `settle` prunes a stored row if necessary. */
+  /** Runs one slice of the background pass. `settle` prunes a stored row if necessary. */
   runSlice({ rows, bytes }: SliceSize, settle: (at: Locator, value: Uint8Array) => void): Work | undefined {
     if (!this.isRunning) return undefined;
     const { entries, isAll } = this.store.scanWithin('rows', this.cursor, { entries: rows, bytes });

@@ -10,7 +10,7 @@ import type { Message } from '@circlet/shared/protocol/message.ts';
 import type { BusyRow, Obstacle, ReapReady, ReapReport } from '@circlet/shared/protocol/node-node/reaping.ts';
 import { type Ring, successorOf, type Topology } from '@circlet/shared/ring/topology.ts';
 import type { Trees } from '../anti-entropy/trees.ts';
-import { toPeer, type Step } from '../effects.ts';
+import { toPeer, type Cycle } from '../effects.ts';
 import { IN_FLIGHT_MS_MAX } from '../replica/replica.ts';
 import type { Store } from '../store/store.ts';
 import { compareOwners } from './comparison.ts';
@@ -62,7 +62,7 @@ interface Initiator {
  * moving:
  *
  * 1. Ready check. The initiator sends `reapRequest`, and every member must report `reapReady`.
- * 2. Snapshot. The initiator proposes epoch n, the reap epoch. In the step in which a member adopts it, the
+ * 2. Snapshot. The initiator proposes epoch n, the reap epoch. In the cycle in which a member adopts it, the
  *    member records its Merkle roots and the vnodes for which it holds hints. From then on it refuses frames
  *    of earlier epochs, so older data in flight can no longer arrive.
  * 3. Comparison. Members send their snapshots (`reapReport`) and the rows written since (`reapBusy`). A vnode
@@ -117,7 +117,7 @@ export class Reaper {
   }
 
   /**
-   * Takes the snapshot if `ring` begins a round. Must be called in the step that stores the topology. `trees`
+   * Takes the snapshot if `ring` begins a round. Must be called in the cycle that stores the topology. `trees`
    * is undefined if the topology was loaded from the store at startup, when it is too late for a snapshot.
    */
   adopt(ring: Ring, trees: Trees | undefined, nowMs: number): void {
@@ -142,49 +142,49 @@ export class Reaper {
    * any. Called once a second while the node is ready.
    */
   tick(
-    step: Step,
+    cycle: Cycle,
     condition: ReapCondition,
     status: (name: string) => Liveness | undefined,
   ): Topology | undefined {
     const { ring } = this;
     const { name, everyMs } = this.options;
     if (ring === undefined) return undefined;
-    this.startedMs ??= step.now.monoMs;
+    this.startedMs ??= cycle.now.monoMs;
     // By now every write that was in flight has ended, and the next round may start.
-    if (step.now.monoMs - this.roundStartMs > IN_FLIGHT_MS_MAX)
+    if (cycle.now.monoMs - this.roundStartMs > IN_FLIGHT_MS_MAX)
       this.snapshot = this.options.pruner.busy = undefined;
     const { snapshot } = this;
     const { reaping } = ring.topology;
-    const atMs = Math.max(0, Math.floor(step.now.wallMs));
+    const atMs = Math.max(0, Math.floor(cycle.now.wallMs));
     const rows = snapshot && this.options.pruner.busy?.report(this.options.clusterKey);
     if (reaping !== undefined && snapshot !== undefined && reaping.by !== name) {
       if (rows !== undefined && rows.length > 0)
-        step.effects.push(toPeer(reaping.by, { kind: 'reapBusy', rows }));
-      step.effects.push(toPeer(reaping.by, { kind: 'reapReport', atMs, ...snapshot }));
+        cycle.effects.push(toPeer(reaping.by, { kind: 'reapBusy', rows }));
+      cycle.effects.push(toPeer(reaping.by, { kind: 'reapReport', atMs, ...snapshot }));
     }
     if (everyMs === undefined) return undefined;
     const isOurs = reaping !== undefined && reaping.by === name && reaping.boot === this.options.boot;
     if (isOurs && snapshot !== undefined) {
       this.reports.set(name, { atMs, ...snapshot });
       this.busy.set(name, rows ?? []);
-      const next = this.tryEndRound(ring, atMs, step.now.monoMs - this.roundStartMs);
+      const next = this.tryEndRound(ring, atMs, cycle.now.monoMs - this.roundStartMs);
       if (next !== undefined) return next;
     }
-    return this.tryStartRound(step, ring, everyMs, condition, status);
+    return this.tryStartRound(cycle, ring, everyMs, condition, status);
   }
 
   /** Handles a message from a member that has the same topology as this node. */
-  receive(step: Step, from: FrameHeader, message: ReapMessage, condition: ReapCondition): void {
+  receive(cycle: Cycle, from: FrameHeader, message: ReapMessage, condition: ReapCondition): void {
     switch (message.kind) {
       case 'reapRequest': {
         if (condition.isBackingUp) return;
-        this.compareClocks(step, message.atMs);
+        this.compareClocks(cycle, message.atMs);
         const response = this.readiness(condition);
         if (response.waitsFor === 'nothing') {
-          this.probeDiskSpace(step);
+          this.probeDiskSpace(cycle);
           this.readyFor = { by: from.name, boot: from.boot };
         }
-        step.effects.push(toPeer(from.name, { kind: 'reapReady', ...response }));
+        cycle.effects.push(toPeer(from.name, { kind: 'reapReady', ...response }));
         return;
       }
       case 'reapReady':
@@ -204,7 +204,7 @@ export class Reaper {
    * If it failed while adopting the reap epoch, the node would stay in the old epoch and could serve no peer
    * that has the new one.
    */
-  private probeDiskSpace({ now }: Step): void {
+  private probeDiskSpace({ now }: Cycle): void {
     if (this.ring === undefined) return;
     // Include the time, because rewriting identical bytes would need no space.
     const writer = new Writer(this.ring.bytes.length + 8);
@@ -229,7 +229,7 @@ export class Reaper {
     return this.isClockOff ? 'clock' : 'nothing';
   }
 
-  private compareClocks({ now }: Step, atMs: number): void {
+  private compareClocks({ now }: Cycle, atMs: number): void {
     this.isClockOff = Math.abs(now.wallMs - atMs) > CLOCK_ERROR_MS;
   }
 
@@ -238,7 +238,7 @@ export class Reaper {
    * ready.
    */
   private tryStartRound(
-    step: Step,
+    cycle: Cycle,
     ring: Ring,
     everyMs: number,
     condition: ReapCondition,
@@ -246,7 +246,7 @@ export class Reaper {
   ): Topology | undefined {
     const { name, boot } = this.options;
     const { topology } = ring;
-    const { monoMs, wallMs } = step.now;
+    const { monoMs, wallMs } = cycle.now;
     const names = topology.members.map((member) => member.name);
     const isStable = topology.move === undefined && topology.members.every(({ state }) => state === 'active');
     const areAllAlive = names.every((other) => other === name || status(other) === 'alive');
@@ -280,17 +280,17 @@ export class Reaper {
     const atMs = Math.max(0, Math.floor(wallMs));
     // The initiator's own clock is the reference, so this clears any offset seen against an earlier
     // initiator.
-    this.compareClocks(step, atMs);
+    this.compareClocks(cycle, atMs);
     if (condition.isBackingUp || this.obstacle(condition) !== 'nothing') return undefined;
-    this.probeDiskSpace(step);
+    this.probeDiskSpace(cycle);
     this.readyCheck = { sinceMs: monoMs, ready: new Map([[name, condition.dead]]) };
     for (const other of names)
-      if (other !== name) step.effects.push(toPeer(other, { kind: 'reapRequest', atMs }));
+      if (other !== name) cycle.effects.push(toPeer(other, { kind: 'reapRequest', atMs }));
     return undefined;
   }
 
   /**
-   * Returns undefined if a Merkle tree is not built yet, or if there are too many hints to scan in one step.
+   * Returns undefined if a Merkle tree is not built yet, or if there are too many hints to scan in one cycle.
    */
   private takeSnapshot(ring: Ring, trees: Trees): Snapshot | undefined {
     const roots = [];

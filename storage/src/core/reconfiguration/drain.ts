@@ -1,7 +1,7 @@
 import type { Liveness } from '@circlet/shared/swim/member.ts';
 import { ChangeRefused, checkLeave } from '@circlet/shared/placement/change.ts';
 import type { Ring, Topology, TopologyDigest } from '@circlet/shared/ring/topology.ts';
-import { log, toPeer, type Step } from '../effects.ts';
+import { log, toPeer, type Cycle } from '../effects.ts';
 import type { Reconfiguration } from './reconfiguration.ts';
 
 export interface DrainView {
@@ -48,13 +48,13 @@ export class Drain {
   }
 
   /** Runs once a second. Returns a topology that was chosen and must be adopted. */
-  tick(step: Step, view: DrainView, reconfiguration: Reconfiguration | undefined): Topology | undefined {
+  tick(cycle: Cycle, view: DrainView, reconfiguration: Reconfiguration | undefined): Topology | undefined {
     if (this.status === undefined || this.isOver) return undefined;
     this.refusal = undefined;
     const { members, move } = view.ring.topology;
     const self = view.ring.member(this.name);
     if (self === undefined) {
-      this.conclude(step, view);
+      this.conclude(cycle, view);
       return undefined;
     }
     this.informed.clear();
@@ -63,18 +63,18 @@ export class Drain {
       .filter((name) => view.status(name) === 'down' && !view.ring.isRemoved(name));
     if (2 * down.length >= members.length) {
       this.report(
-        step,
+        cycle,
         `${down.length} of ${members.length} members are down, and a majority must agree: start them`,
       );
     } else if (self.state === 'leaving') {
       const phase =
         move?.phase === 'filling' ? 'the new owners are fetching its data' : 'the new owners are taking over';
       this.report(
-        step,
+        cycle,
         down.length === 0 ? phase : `waits for ${down.join(', ')}: start or remove the members that are down`,
       );
     } else {
-      return this.propose(step, view.ring, reconfiguration);
+      return this.propose(cycle, view.ring, reconfiguration);
     }
     return undefined;
   }
@@ -88,13 +88,13 @@ export class Drain {
   }
 
   private propose(
-    step: Step,
+    cycle: Cycle,
     { topology }: Ring,
     reconfiguration: Reconfiguration | undefined,
   ): Topology | undefined {
-    const { monoMs } = step.now;
+    const { monoMs } = cycle.now;
     const names = topology.members.map(({ name }) => name);
-    for (const name of names) if (name !== this.name) step.effects.push(toPeer(name, { kind: 'draining' }));
+    for (const name of names) if (name !== this.name) cycle.effects.push(toPeer(name, { kind: 'draining' }));
     this.newestMs ??= monoMs;
     // If not all can leave, as many go as can. The others then learn why they cannot.
     const draining = names.filter((name) => name === this.name || this.isPeerDraining(name, monoMs));
@@ -103,22 +103,22 @@ export class Drain {
     const isProposer = monoMs - this.newestMs >= GATHER_MS && leaving.at(-1) === this.name;
     try {
       if (!isProposer) checkLeave(topology, [this.name]);
-      const chosen = isProposer ? reconfiguration?.leave(step, leaving) : undefined;
-      this.report(step, 'asks the members to let it leave');
+      const chosen = isProposer ? reconfiguration?.leave(cycle, leaving) : undefined;
+      this.report(cycle, 'asks the members to let it leave');
       return chosen;
     } catch (error) {
       if (!(error instanceof ChangeRefused)) throw error;
       const isFinal = topology.move === undefined && names.length <= topology.replicas;
       this.refusal = { reason: error.message, isFinal };
-      this.report(step, `cannot leave yet: ${error.message}`);
+      this.report(cycle, `cannot leave yet: ${error.message}`);
       return undefined;
     }
   }
 
-  private conclude(step: Step, { ring, hintsHeld }: DrainView): void {
+  private conclude(cycle: Cycle, { ring, hintsHeld }: DrainView): void {
     if (hintsHeld > 0) {
       this.report(
-        step,
+        cycle,
         `is no member, and its hints (${hintsHeld}) were not delivered: stop it, and keep its disk`,
       );
       return;
@@ -127,18 +127,18 @@ export class Drain {
     const uninformed = members.filter(({ name }) => !this.informed.has(name));
     if (2 * uninformed.length < members.length) {
       this.isOver = true;
-      step.effects.push(log('info', 'drained'));
+      cycle.effects.push(log('info', 'drained'));
       return;
     }
-    this.report(step, 'has left, and waits until a majority has the new topology');
-    const sentMs = Math.floor(step.now.monoMs);
-    for (const { name } of uninformed) step.effects.push(toPeer(name, { kind: 'heartbeat', id: 0, sentMs }));
+    this.report(cycle, 'has left, and waits until a majority has the new topology');
+    const sentMs = Math.floor(cycle.now.monoMs);
+    for (const { name } of uninformed) cycle.effects.push(toPeer(name, { kind: 'heartbeat', id: 0, sentMs }));
   }
 
-  private report(step: Step, status: string): void {
+  private report(cycle: Cycle, status: string): void {
     if (status === this.status) return;
     this.status = status;
-    step.effects.push(log('info', 'draining', { step: status }));
+    cycle.effects.push(log('info', 'draining', { cycle: status }));
   }
 }
 

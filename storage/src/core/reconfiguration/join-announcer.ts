@@ -1,7 +1,7 @@
 import type { HeartbeatAck } from '@circlet/shared/protocol/coordinator-node/heartbeat.ts';
 import type { Ring } from '@circlet/shared/ring/topology.ts';
 import { type ForeignRows, hasForeignRows } from '../backup/foreign-rows.ts';
-import { log, type Step, toPeer } from '../effects.ts';
+import { log, type Cycle, toPeer } from '../effects.ts';
 import { RestoredRows } from '../refill/restored-rows.ts';
 import type { Store } from '../store/store.ts';
 import { type Announcement, ANNOUNCEMENTS_PER_TICK, ZONE_UNKNOWN } from './change-planner.ts';
@@ -35,37 +35,37 @@ export class JoinAnnouncer {
   }
 
   /** Runs once a second while this node is not a member. */
-  tick(step: Step, ring: Ring): void {
+  tick(cycle: Cycle, ring: Ring): void {
     const { name, store } = this.options;
     const { members } = ring.topology;
     // Members do not send topologies to a non-member, and ours may be from a cluster that no longer exists.
     const member = members[this.topologyRequests++ % members.length];
     if (member !== undefined && member.name !== name)
-      step.effects.push(toPeer(member.name, { kind: 'topologyRequest' }));
+      cycle.effects.push(toPeer(member.name, { kind: 'topologyRequest' }));
     // A non-member takes no part in gossip, so it asks a member who is down.
     if (member !== undefined && this.isVolunteer(ring))
-      step.effects.push(
-        toPeer(member.name, { kind: 'heartbeat', id: 0, sentMs: Math.floor(step.now.monoMs) }),
+      cycle.effects.push(
+        toPeer(member.name, { kind: 'heartbeat', id: 0, sentMs: Math.floor(cycle.now.monoMs) }),
       );
-    if (hasForeignRows(store, ring.topology.generation)) return this.foreignRows.drop(step, ring);
+    if (hasForeignRows(store, ring.topology.generation)) return this.foreignRows.drop(cycle, ring);
     if (ring.member(name) === undefined) {
-      if (isEmpty(store)) this.announce(step, ring);
+      if (isEmpty(store)) this.announce(cycle, ring);
     } else if (isEmpty(store) || (RestoredRows.areUntouchedIn(store) && !store.readOnly)) {
       // Only an empty or restored disk may replace a member's. An old disk could resurrect reaped data.
       const others = members.filter((each) => each.name !== name);
       const other = others[this.announcements++ % others.length];
-      if (other !== undefined) step.effects.push(toPeer(other.name, { kind: 'replace', disk: store.disk }));
+      if (other !== undefined) cycle.effects.push(toPeer(other.name, { kind: 'replace', disk: store.disk }));
     }
   }
 
   /** Warns of a topology without this node, unless the node will join by itself. */
-  onNotAMember(step: Step, ring: Ring): void {
+  onNotAMember(cycle: Cycle, ring: Ring): void {
     if (this.isVolunteer(ring)) return;
-    step.effects.push(log('warn', 'not_a_member', { epoch: ring.topology.epoch, advice: NOT_A_MEMBER }));
+    cycle.effects.push(log('warn', 'not_a_member', { epoch: ring.topology.epoch, advice: NOT_A_MEMBER }));
   }
 
   /** Logs what keeps this node from joining by itself, whenever that changes. */
-  onHeartbeatAck(step: Step, from: string, gossip: HeartbeatAck['members'], ring: Ring | undefined): void {
+  onHeartbeatAck(cycle: Cycle, from: string, gossip: HeartbeatAck['members'], ring: Ring | undefined): void {
     if (ring === undefined || from === this.options.name || !this.isVolunteer(ring)) return;
     const down = gossip.filter(({ name, status }) => status === 'down' && !ring.isRemoved(name));
     const isChanging = ring.isMoving || ring.topology.members.some(({ state }) => state === 'refilling');
@@ -75,7 +75,7 @@ export class JoinAnnouncer {
         .map(({ name }) => name)
         .toSorted()
         .join(', ')}`;
-    if (waitsFor !== this.waitsFor) step.effects.push(log('info', 'waiting_to_join', { waitsFor }));
+    if (waitsFor !== this.waitsFor) cycle.effects.push(log('info', 'waiting_to_join', { waitsFor }));
     this.waitsFor = waitsFor;
   }
 
@@ -92,13 +92,13 @@ export class JoinAnnouncer {
   }
 
   /** Sends this node's disk, zone and weight to the next few members, and returns the announcement. */
-  announce(step: Step, { topology: { members } }: Ring): Announcement {
+  announce(cycle: Cycle, { topology: { members } }: Ring): Announcement {
     const { name, store, joins } = this.options;
     const kind = joins.isEager === true && !this.isLeaving ? 'volunteer' : 'candidate';
     const announcement: Announcement = { kind, disk: store.disk, zone: joins.zone, weight: joins.weight };
     for (let i = 0; i < Math.min(members.length, ANNOUNCEMENTS_PER_TICK); i++) {
       const member = members[this.announcements++ % members.length];
-      if (member !== undefined && member.name !== name) step.effects.push(toPeer(member.name, announcement));
+      if (member !== undefined && member.name !== name) cycle.effects.push(toPeer(member.name, announcement));
     }
     return announcement;
   }

@@ -1,7 +1,7 @@
 import type { Liveness } from '@circlet/shared/swim/member.ts';
 import { finishChange, switchReads } from '@circlet/shared/placement/change.ts';
 import { isRemoved, type Ring, type Topology, votersOf } from '@circlet/shared/ring/topology.ts';
-import { toPeer, type Step } from '../effects.ts';
+import { toPeer, type Cycle } from '../effects.ts';
 
 /**
  * Advances a move from one phase to the next (rule 10).
@@ -38,16 +38,16 @@ export class MoveProgress {
    * Runs once a second. Returns the topology to propose, if this node leads the move and all members are
    * ready.
    */
-  tick(step: Step, isDone: boolean, status: (name: string) => Liveness | undefined): Topology | undefined {
+  tick(cycle: Cycle, isDone: boolean, status: (name: string) => Liveness | undefined): Topology | undefined {
     const { name, ring } = this;
     const { topology } = ring;
     if (topology.move === undefined) return undefined;
     const leader = this.leader(status);
     if (leader !== name) {
-      step.effects.push(toPeer(leader, { kind: 'moved', isDone }));
+      cycle.effects.push(toPeer(leader, { kind: 'moved', isDone }));
       return undefined;
     }
-    const { monoMs } = step.now;
+    const { monoMs } = cycle.now;
     this.onReport(name, isDone, monoMs);
     const isReady = (each: string) =>
       monoMs - (this.readyMs.get(each) ?? Number.NEGATIVE_INFINITY) < READY_MS;

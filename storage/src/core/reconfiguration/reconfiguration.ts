@@ -11,7 +11,7 @@ import type { Repairer } from '../scrub/repairer.ts';
 import type { Scrubber } from '../scrub/scrubber.ts';
 import type { Trees } from '../anti-entropy/trees.ts';
 import type { Gossip } from '../cluster/gossip.ts';
-import { log, send, type Step } from '../effects.ts';
+import { log, send, type Cycle } from '../effects.ts';
 import type { HintLedger } from '../hints/hint-ledger.ts';
 import { OwnHints } from '../hints/own-hints.ts';
 import { RangeCleanup } from '../refill/range-cleanup.ts';
@@ -73,42 +73,42 @@ export class Reconfiguration {
   }
 
   /** Runs once a second. */
-  tick(step: Step): Topology | undefined {
+  tick(cycle: Cycle): Topology | undefined {
     const { gossip, planner, proposer, announcer, refillClient } = this.node;
     const { ring, self } = this;
     // Sample these first, so that work in this tick is reported in the next.
     const isBlocked = this.isMoveBlocked;
-    if (this.hasOutdatedRows) return proposer.tick(step);
-    refillClient.tick(step, ring, this.trees, (name) => gossip.status(name) === 'alive');
+    if (this.hasOutdatedRows) return proposer.tick(cycle);
+    refillClient.tick(cycle, ring, this.trees, (name) => gossip.status(name) === 'alive');
 
     const isFilled = refillClient.isDone && this.cleanup.allowsRefillToEnd;
     if (self.state === 'refilling' && isFilled && !proposer.isBusy) {
-      step.effects.push(log('info', 'refilled'));
-      return proposer.propose(step, markRefilled(ring.topology, self.name));
+      cycle.effects.push(log('info', 'refilled'));
+      return proposer.propose(cycle, markRefilled(ring.topology, self.name));
     }
-    const nextPhase = this.move.tick(step, isFilled && this.ownHints.isDone && !isBlocked, gossip.status);
-    if (nextPhase !== undefined && !proposer.isBusy) return proposer.propose(step, nextPhase);
+    const nextPhase = this.move.tick(cycle, isFilled && this.ownHints.isDone && !isBlocked, gossip.status);
+    if (nextPhase !== undefined && !proposer.isBusy) return proposer.propose(cycle, nextPhase);
 
     if (announcer.isInWrongZone(ring))
-      planner.onAnnouncement(self.name, announcer.announce(step, ring), step.now.monoMs);
-    const automatic = proposer.isBusy ? undefined : this.planAutomatic(step);
-    return automatic === undefined ? proposer.tick(step) : proposer.propose(step, automatic);
+      planner.onAnnouncement(self.name, announcer.announce(cycle, ring), cycle.now.monoMs);
+    const automatic = proposer.isBusy ? undefined : this.planAutomatic(cycle);
+    return automatic === undefined ? proposer.tick(cycle) : proposer.propose(cycle, automatic);
   }
 
-  onMoveReport(step: Step, from: string, isReady: boolean): void {
-    this.move.onReport(from, isReady, step.now.monoMs);
+  onMoveReport(cycle: Cycle, from: string, isReady: boolean): void {
+    this.move.onReport(from, isReady, cycle.now.monoMs);
   }
 
   /** Plans or commits a change that an operator requested through a coordinator. */
-  onChangeRequest(step: Step, from: FrameHeader, request: PlanRequest): Topology | undefined {
+  onChangeRequest(cycle: Cycle, from: FrameHeader, request: PlanRequest): Topology | undefined {
     const { planner, proposer, gossip } = this.node;
-    const plan = planner.planRequested(request, step.now.monoMs, gossip.confirmedStatus, proposer.isBusy);
-    step.effects.push(send(addressOf(from), { kind: 'changeResponse', id: request.id, ...plan.response }));
-    return plan.proposal && proposer.propose(step, plan.proposal);
+    const plan = planner.planRequested(request, cycle.now.monoMs, gossip.confirmedStatus, proposer.isBusy);
+    cycle.effects.push(send(addressOf(from), { kind: 'changeResponse', id: request.id, ...plan.response }));
+    return plan.proposal && proposer.propose(cycle, plan.proposal);
   }
 
   /** Proposes a new disk for a member that gossip reports as down. The new epoch fences the old disk. */
-  onReplaceRequest(step: Step, name: string, disk: string): Topology | undefined {
+  onReplaceRequest(cycle: Cycle, name: string, disk: string): Topology | undefined {
     const { proposer, gossip } = this.node;
     const member = this.ring.member(name);
     if (member === undefined || isRemoved(member) || member.disk === disk || proposer.isBusy)
@@ -117,15 +117,15 @@ export class Reconfiguration {
     // Without a majority the proposal would linger, and fence the member's own disk just as the operator brings it back.
     const voters = votersOf(this.ring.topology);
     if (2 * voters.filter((each) => gossip.isAlive(each.name)).length <= voters.length) return undefined;
-    step.effects.push(log('warn', 'disk_replaced', { member: name }));
-    return proposer.propose(step, withDisk(this.ring.topology, name, disk));
+    cycle.effects.push(log('warn', 'disk_replaced', { member: name }));
+    return proposer.propose(cycle, withDisk(this.ring.topology, name, disk));
   }
 
   /** Proposes that these members leave. Throws {@link ChangeRefused}. */
-  leave(step: Step, names: readonly string[]): Topology | undefined {
+  leave(cycle: Cycle, names: readonly string[]): Topology | undefined {
     const { proposer } = this.node;
     if (proposer.isBusy) return undefined;
-    return proposer.propose(step, beginChange(this.ring.topology, { kind: 'leave', names }));
+    return proposer.propose(cycle, beginChange(this.ring.topology, { kind: 'leave', names }));
   }
 
   /** Whether the next phase of a move must wait for hints held here, or for rows to be verified or repaired. */
@@ -141,7 +141,7 @@ export class Reconfiguration {
    * Plans the leave of removed members, and otherwise joins and zone corrections. Only one member does so, to avoid
    * competing proposals. Joins wait until all members are alive, because the move could not finish otherwise.
    */
-  private planAutomatic(step: Step): Topology | undefined {
+  private planAutomatic(cycle: Cycle): Topology | undefined {
     const { gossip, planner } = this.node;
     const { topology } = this.ring;
     const [first, ...others] = topology.members;
@@ -150,7 +150,7 @@ export class Reconfiguration {
         return this.move.leader(gossip.status) === this.self.name ? leaveOfRemoved(topology) : undefined;
       if (first?.name !== this.self.name || others.some(({ name }) => gossip.status(name) !== 'alive'))
         return undefined;
-      return planner.planAutomatic(step.now.monoMs);
+      return planner.planAutomatic(cycle.now.monoMs);
     } catch (error) {
       // Another change is in progress. The volunteers keep announcing themselves.
       if (!(error instanceof ChangeRefused)) throw error;

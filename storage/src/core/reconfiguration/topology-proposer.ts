@@ -1,6 +1,6 @@
 import type { PaxosMessage } from '@circlet/shared/protocol/node-node/paxos.ts';
 import type { Ring, Topology } from '@circlet/shared/ring/topology.ts';
-import { log, type Step, toPeer } from '../effects.ts';
+import { log, type Cycle, toPeer } from '../effects.ts';
 import type { PaxosOutcome } from '../paxos/contract.ts';
 import { TopologyPaxos } from '../paxos/topology-paxos.ts';
 import type { Store } from '../store/store.ts';
@@ -15,8 +15,8 @@ export class TopologyProposer {
     this.paxos = new TopologyPaxos({ store, self: name, random });
   }
 
-  adopt(step: Step, ring: Ring): void {
-    this.paxos.adopt(ring, step.now.monoMs);
+  adopt(cycle: Cycle, ring: Ring): void {
+    this.paxos.adopt(ring, cycle.now.monoMs);
   }
 
   /** Whether a proposal of this node is in progress. */
@@ -25,29 +25,29 @@ export class TopologyProposer {
   }
 
   /** Proposes the next topology. Does nothing while another proposal of this node is in progress. */
-  propose(step: Step, next: Topology): Topology | undefined {
+  propose(cycle: Cycle, next: Topology): Topology | undefined {
     if (this.isBusy) return undefined;
-    const { refused, ...outcome } = this.paxos.propose(next, step.now.monoMs);
+    const { refused, ...outcome } = this.paxos.propose(next, cycle.now.monoMs);
     if (refused !== undefined) {
       const reason = typeof refused === 'string' ? refused : refused.unsound;
-      step.effects.push(log('warn', 'proposal_refused', { reason }));
+      cycle.effects.push(log('warn', 'proposal_refused', { reason }));
     }
-    return this.send(step, outcome);
+    return this.send(cycle, outcome);
   }
 
   /** Runs once a second, to retry. */
-  tick(step: Step): Topology | undefined {
-    return this.send(step, this.paxos.tick(step.now.monoMs));
+  tick(cycle: Cycle): Topology | undefined {
+    return this.send(cycle, this.paxos.tick(cycle.now.monoMs));
   }
 
   /** Handles a message, and reports how the sender's topology compares with ours. */
-  receive(step: Step, from: string, message: PaxosMessage) {
-    const { verdict, ...outcome } = this.paxos.receive(from, message, step.now.monoMs);
-    return { verdict, chosen: this.send(step, outcome) };
+  receive(cycle: Cycle, from: string, message: PaxosMessage) {
+    const { verdict, ...outcome } = this.paxos.receive(from, message, cycle.now.monoMs);
+    return { verdict, chosen: this.send(cycle, outcome) };
   }
 
-  private send(step: Step, { outbound, chosen }: PaxosOutcome): Topology | undefined {
-    for (const { to, message } of outbound) step.effects.push(toPeer(to, message));
+  private send(cycle: Cycle, { outbound, chosen }: PaxosOutcome): Topology | undefined {
+    for (const { to, message } of outbound) cycle.effects.push(toPeer(to, message));
     // A full disk cannot store the topology. Peers send it again later.
     return this.store.readOnly ? undefined : chosen;
   }

@@ -1,5 +1,5 @@
 import type { Ring } from '@circlet/shared/ring/topology.ts';
-import type { Step } from '../effects.ts';
+import type { Cycle } from '../effects.ts';
 import type { Replicas } from '../replica/replicas.ts';
 import type { Store } from '../store/store.ts';
 import type { SliceSize, Work } from '../background/job.ts';
@@ -34,7 +34,7 @@ export class RangeCleanup {
     return this.scan.isDone ? undefined : 'drop';
   }
 
-  runSlice(_step: Step, size: SliceSize): Work | undefined {
+  runSlice(_step: Cycle, size: SliceSize): Work | undefined {
     return this.isPaused ? undefined : this.scan.runSlice(size, (entries) => this.replicas.drop(entries));
   }
 

@@ -4,7 +4,7 @@ import type { FrameHeader } from '@circlet/shared/protocol/frame.ts';
 import type { MessageOf } from '@circlet/shared/protocol/message.ts';
 import type { Ring } from '@circlet/shared/ring/topology.ts';
 import type { Trees } from '../anti-entropy/trees.ts';
-import { log, type Step } from '../effects.ts';
+import { log, type Cycle } from '../effects.ts';
 import { IN_FLIGHT_MS_MAX } from '../replica/replica.ts';
 import type { Replicas } from '../replica/replicas.ts';
 import type { Store } from '../store/store.ts';
@@ -64,23 +64,23 @@ export class RefillClient {
   }
 
   /** Runs once a second on a member. */
-  tick(step: Step, ring: Ring, trees: Trees, isAlive: (name: string) => boolean): void {
+  tick(cycle: Cycle, ring: Ring, trees: Trees, isAlive: (name: string) => boolean): void {
     const { store, replicas } = this.options;
     assert(this.recovery === undefined || !this.isRefilling, 'one refill runs at a time');
-    this.refill?.tick(step, isAlive);
+    this.refill?.tick(cycle, isAlive);
     if (this.isRefilling || !replicas.mayHaveLostCommits) return;
-    this.walLossSeenMs ??= step.now.monoMs;
-    if (step.now.monoMs <= this.walLossSeenMs + IN_FLIGHT_MS_MAX || store.readOnly) return;
+    this.walLossSeenMs ??= cycle.now.monoMs;
+    if (cycle.now.monoMs <= this.walLossSeenMs + IN_FLIGHT_MS_MAX || store.readOnly) return;
     this.recovery ??= this.start(ring, trees, 'lost_commits');
-    this.recovery.tick(step, isAlive);
+    this.recovery.tick(cycle, isAlive);
     if (!this.recovery.isDone) return;
     this.recovery = undefined;
     replicas.markRecovered();
-    step.effects.push(log('info', 'recalled'));
+    cycle.effects.push(log('info', 'recalled'));
   }
 
-  onResponse(step: Step, from: FrameHeader, message: MessageOf<'refillResponse'>): void {
-    (this.isRefilling ? this.refill : this.recovery)?.onResponse(step, from.name, from.boot, message);
+  onResponse(cycle: Cycle, from: FrameHeader, message: MessageOf<'refillResponse'>): void {
+    (this.isRefilling ? this.refill : this.recovery)?.onResponse(cycle, from.name, from.boot, message);
   }
 
   private get isRefilling(): boolean {

@@ -20,7 +20,7 @@ import { partsOfEntries, scanRange } from '../transfer/positions.ts';
 import type { Trees } from '../anti-entropy/trees.ts';
 import { paginate, partBytes } from '../transfer/state-parts.ts';
 import { type Store, valueBytes } from '../store/store.ts';
-import { type Step, toPeer } from '../effects.ts';
+import { type Cycle, toPeer } from '../effects.ts';
 import type { Pruner } from '../reaping/pruner.ts';
 
 export interface RefillServerOptions {
@@ -30,7 +30,7 @@ export interface RefillServerOptions {
   readonly runner: Runner;
 }
 
-/** Responds to the refill requests of other replicas, once each and in steps that the runner allows. */
+/** Responds to the refill requests of other replicas, once each and in slices that the runner allows. */
 export class RefillServer {
   private readonly options: RefillServerOptions;
   private readonly answered = new DuplicateFilter();
@@ -45,7 +45,7 @@ export class RefillServer {
   }
 
   /** Throws {@link DecodeError} before changing anything. */
-  onRequest(step: Step, from: string, request: RefillRequest): void {
+  onRequest(cycle: Cycle, from: string, request: RefillRequest): void {
     const { name, store, pruner, runner } = this.options;
     const { ring, trees } = must(this.current, 'only a member serves refills');
     validate(ring, name, from, request);
@@ -59,7 +59,7 @@ export class RefillServer {
       for (const page of pages) later.effects.push(toPeer(from, page));
       return work;
     };
-    runner.submit(step, 'transfer_response', respond, from);
+    runner.submit(cycle, 'transfer_response', respond, from);
   }
 }
 

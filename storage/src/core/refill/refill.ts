@@ -11,7 +11,7 @@ import type { Ring } from '@circlet/shared/ring/topology.ts';
 import { PageAssembler } from '@circlet/shared/protocol/pages.ts';
 import { scanRange } from '../transfer/positions.ts';
 import type { Trees } from '../anti-entropy/trees.ts';
-import { toPeer, type Step } from '../effects.ts';
+import { toPeer, type Cycle } from '../effects.ts';
 import type { Replicas } from '../replica/replicas.ts';
 import { AdaptiveTimeout } from '../transfer/adaptive-timeout.ts';
 import { Inbox } from '../background/inbox.ts';
@@ -34,7 +34,7 @@ import { type RefillCause, sourcesOf } from './sources.ts';
  * compared by the hashes of its children, because the second source usually has only what the first one sent.
  * Progress is therefore not stored: after a restart, the comparison skips what has arrived.
  *
- * A response waits in memory and is merged in steps of the size that the {@link Runner} allows. The owner is asked
+ * A response waits in memory and is merged in slices of the size that the {@link Runner} allows. The owner is asked
  * for more only after that, so it can never send faster than this node stores.
  */
 export class Refill {
@@ -96,13 +96,13 @@ export class Refill {
   }
 
   /** Runs once a second: sends the first requests, and retries after a timeout. */
-  tick(step: Step, isAlive: (name: string) => boolean): void {
+  tick(cycle: Cycle, isAlive: (name: string) => boolean): void {
     this.assertInvariants();
     if (!this.store.hasRoomFor('copies')) return;
     for (const source of Array.from(this.sources.values())) {
       const { owner, open, timeout } = source;
       source.isAlive = isAlive(owner);
-      if (open === undefined || step.now.monoMs - open.lastActiveMs < timeout.ms) continue;
+      if (open === undefined || cycle.now.monoMs - open.lastActiveMs < timeout.ms) continue;
       if (open.waitingPages > 0) continue;
       timeout.onTimeout(open.id);
       source.open = source.current = undefined;
@@ -110,7 +110,7 @@ export class Refill {
       this.sources.delete(owner);
       this.sources.set(owner, source);
     }
-    this.assignVnodes(step);
+    this.assignVnodes(cycle);
   }
 
   private assertInvariants(): void {
@@ -129,7 +129,7 @@ export class Refill {
   }
 
   /** Gives a vnode to live owners that have none, up to {@link ACTIVE_SOURCES_MAX}. */
-  private assignVnodes(step: Step): void {
+  private assignVnodes(cycle: Cycle): void {
     const sources = [...this.sources.values()];
     const taken = new Set(sources.flatMap(({ current }) => current?.vnode ?? []));
     for (const source of sources) {
@@ -139,13 +139,13 @@ export class Refill {
       if (range === undefined) continue;
       taken.add(range.vnode);
       source.current = range;
-      this.requestNext(step, source, range);
+      this.requestNext(cycle, source, range);
     }
   }
 
-  private requestNext(step: Step, source: Source, range: PendingRange): void {
+  private requestNext(cycle: Cycle, source: Source, range: PendingRange): void {
     this.runner.submit(
-      step,
+      cycle,
       'transfer_request',
       (later, size) => this.request(later, source, range, size),
       source.owner,
@@ -153,7 +153,7 @@ export class Refill {
   }
 
   /** Accepts one page of a response. Throws {@link DecodeError} before changing anything. */
-  onResponse(step: Step, from: string, boot: string, message: MessageOf<'refillResponse'>): void {
+  onResponse(cycle: Cycle, from: string, boot: string, message: MessageOf<'refillResponse'>): void {
     const { id, page, pages, reached, entries } = message;
     const source = this.sources.get(from);
     if (source === undefined) return;
@@ -168,15 +168,15 @@ export class Refill {
       throw new DecodeError('the response is for another key range');
     if (!isPage({ page, pages })) throw new DecodeError('invalid page number');
     const arrived = { source, range, open, boot, message };
-    if (entries.length === 0) this.onPageMerged(step, arrived);
-    else this.mergeInSteps(step, arrived);
+    if (entries.length === 0) this.onPageMerged(cycle, arrived);
+    else this.mergeInSlices(cycle, arrived);
   }
 
-  private mergeInSteps(step: Step, page: ArrivedPage): void {
+  private mergeInSlices(cycle: Cycle, page: ArrivedPage): void {
     const { source, open, message } = page;
     let merged = 0;
     open.waitingPages++;
-    this.inbox.add(step, message.entries, (later, entries, isLast) => {
+    this.inbox.add(cycle, message.entries, (later, entries, isLast) => {
       for (const entry of entries) this.bytes += partBytes(entry);
       if (source.open === open && this.store.hasRoomFor('copies'))
         merged += this.replicas.mergeFromPeer(later, source.owner, entries)?.length ?? 0;
@@ -186,10 +186,10 @@ export class Refill {
     });
   }
 
-  private onPageMerged(step: Step, { source, range, open, boot, message }: ArrivedPage): void {
+  private onPageMerged(cycle: Cycle, { source, range, open, boot, message }: ArrivedPage): void {
     const { page, pages, reached } = message;
     // Restart the timeout on every page, because a large row can take longer than one timeout.
-    open.lastActiveMs = step.now.monoMs;
+    open.lastActiveMs = cycle.now.monoMs;
     // Each boot of the source can answer a duplicate of the request, and their pages must not be combined.
     if (!open.pages.add(boot, page, pages)) return;
     source.open = undefined;
@@ -198,19 +198,19 @@ export class Refill {
     range.isCompared = true;
     // Where the source skips equal ranges, differences are rare, and a long list would mostly be read in vain.
     range.listed = reached > open.end ? ROWS_LISTED_MAX : Math.min(2 * range.listed, ROWS_COMPARED_MAX);
-    if (reached >= range.end) this.finish(step, source, range);
-    else this.requestNext(step, source, range);
+    if (reached >= range.end) this.finish(cycle, source, range);
+    else this.requestNext(cycle, source, range);
   }
 
-  private finish(step: Step, source: Source, range: PendingRange): void {
+  private finish(cycle: Cycle, source: Source, range: PendingRange): void {
     this.left--;
     source.current = undefined;
     source.remaining.splice(source.remaining.indexOf(range), 1);
     if (source.remaining.length === 0) this.sources.delete(source.owner);
-    this.assignVnodes(step);
+    this.assignVnodes(cycle);
   }
 
-  private request(step: Step, source: Source, range: PendingRange, size: SliceSize): Work {
+  private request(cycle: Cycle, source: Source, range: PendingRange, size: SliceSize): Work {
     const { vnode, first } = range;
     assert(source.current === range && source.open === undefined, 'a source has one request at a time');
     assert(first < range.end, 'a finished range is not requested');
@@ -226,14 +226,14 @@ export class Refill {
       id,
       first,
       end,
-      lastActiveMs: step.now.monoMs,
+      lastActiveMs: cycle.now.monoMs,
       pages: new PageAssembler(),
       waitingPages: 0,
     };
     const rows = positions.map(({ prefix, hash }) => ({ offset: prefix - first, hash: shortHash(hash) }));
     const leaves = childHashes(this.trees, rangeOf(first, 1, this.vnodes));
     const refillLeaves = leaves.some((hash) => hash !== EMPTY_SHORT_HASH) ? { id, leaves } : undefined;
-    step.effects.push(
+    cycle.effects.push(
       toPeer(source.owner, { kind: 'refillRequest', id, vnode, first, end, rows, parts, refillLeaves }),
     );
     return { rows: rows.length, bytes: valueBytes(positions.flatMap((position) => position.entries)) };
@@ -248,7 +248,7 @@ interface Source {
   readonly timeout: AdaptiveTimeout;
   /** As of the last tick. */
   isAlive: boolean;
-  /** The remaining range that is being fetched. Its next request is either open or waiting for its step. */
+  /** The remaining range that is being fetched. Its next request is either open or waiting for its slice. */
   current: PendingRange | undefined;
   /** The one request whose response is not fully merged. It is set only while `current` is. */
   open: OpenRequest | undefined;

@@ -1,7 +1,7 @@
 import { lacksData, RESTORED_DISK, type Ring } from '@circlet/shared/ring/topology.ts';
 import { prefixesOf, wholeVnode } from '@circlet/shared/merkle/range.ts';
 import { BEFORE_ALL_ROUNDS, MERGE_FOREIGN, originOf } from '../backup/restored-store.ts';
-import type { Step } from '../effects.ts';
+import type { Cycle } from '../effects.ts';
 import type { Replicas } from '../replica/replicas.ts';
 import { justBefore, type Store } from '../store/store.ts';
 import type { SliceSize, Work } from '../background/job.ts';
@@ -73,15 +73,15 @@ export class RestoredRows {
   }
 
   /** `isThere` is true for a peer that is alive and was heard in this topology. */
-  runSlice(step: Step, size: SliceSize, isThere: (name: string) => boolean): Work | undefined {
+  runSlice(cycle: Cycle, size: SliceSize, isThere: (name: string) => boolean): Work | undefined {
     if (this.store.readOnly) return undefined;
-    return this.areCurrent ? this.convertToHints(step, size) : this.drop(size, isThere);
+    return this.areCurrent ? this.convertToHints(cycle, size) : this.drop(size, isThere);
   }
 
   private drop(size: SliceSize, isThere: (name: string) => boolean): Work | undefined {
     this.outdated ??= this.outdatedVnodes();
     const { outdated, ring } = this;
-    // Check in every step, because an owner that was alive may since have died with its disk.
+    // Check in every cycle, because an owner that was alive may since have died with its disk.
     if (!outdated.every((vnode) => this.intactOwners(vnode).some(isThere))) return undefined;
     this.dropping ??= new ThrottledScan(this.store, ring, (vnode) => outdated.includes(vnode));
     const work = this.dropping.runSlice(size, (entries) => this.replicas.drop(entries));
@@ -90,13 +90,13 @@ export class RestoredRows {
     return work;
   }
 
-  private convertToHints(step: Step, size: SliceSize): Work | undefined {
+  private convertToHints(cycle: Cycle, size: SliceSize): Work | undefined {
     this.hinting ??= new ThrottledScan(
       this.store,
       this.ring,
       (vnode) => this.ring.slotOf(vnode, this.name) < 0,
     );
-    const work = this.hinting.runSlice(size, (entries) => this.replicas.convertToHints(step, entries));
+    const work = this.hinting.runSlice(size, (entries) => this.replicas.convertToHints(cycle, entries));
     if (this.hinting.isDone) this.store.writeMeta(SORTED, Uint8Array.of(ALL));
     return work;
   }

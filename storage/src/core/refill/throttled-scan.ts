@@ -4,8 +4,8 @@ import { type Entry, justBefore, type Locator, type Store, type Table, valueByte
 import type { SliceSize, Work } from '../background/job.ts';
 
 /**
- * Scans some vnodes of a table once, in steps of the size that the runner allows. The limit applies to all vnodes
- * of a step together, since each may hold little.
+ * Scans some vnodes of a table once, in slices of the size that the runner allows. The limit applies to all vnodes
+ * of a slice together, since each may hold little.
  */
 export class ThrottledScan {
   private readonly store: Store;

@@ -12,7 +12,7 @@ import type { FrameHeader } from '@circlet/shared/protocol/frame.ts';
 import type { MessageOf } from '@circlet/shared/protocol/message.ts';
 import { NO_STATE, type RefusalReason } from '@circlet/shared/protocol/coordinator-node/replica.ts';
 import type { Coordinators } from '../cluster/coordinators.ts';
-import { log, type Step } from '../effects.ts';
+import { log, type Cycle } from '../effects.ts';
 import { stateOf } from '../store/row.ts';
 import type { Allowances } from './allowances.ts';
 import { propose } from './atomic-lead.ts';
@@ -49,17 +49,17 @@ export class AtomicReplica {
   }
 
   /** Returns the reply, or the reason to refuse the request. */
-  serve(step: Step, from: FrameHeader, message: AtomicRequest): AtomicReply | RefusalReason {
+  serve(cycle: Cycle, from: FrameHeader, message: AtomicRequest): AtomicReply | RefusalReason {
     if (!isAtomicKey(message.key)) throw new DecodeError('not an atomic key');
     const placement = this.replicas.place(message.key);
     if (!placement.isWriteReplica) return 'not_owner';
     return message.kind === 'vote'
-      ? this.vote(step, from, message, placement)
-      : this.propose(step, from, message, placement);
+      ? this.vote(cycle, from, message, placement)
+      : this.propose(cycle, from, message, placement);
   }
 
   private propose(
-    step: Step,
+    cycle: Cycle,
     from: FrameHeader,
     message: Proposal,
     { at, isOwner }: KeyPlacement,
@@ -73,11 +73,11 @@ export class AtomicReplica {
     const bytes = isRow(before) ? before.state.length : 0;
     if (bytes > (this.allowances.bytesFor(from.boot, id) ?? bytes)) return { kind: 'oversize', id, bytes };
     if (isSuspect(before)) {
-      step.effects.push(log('alarm', 'row_suspect', { table: 'rows' }));
-      replicas.rows?.suspect(at, step.now);
+      cycle.effects.push(log('alarm', 'row_suspect', { table: 'rows' }));
+      replicas.rows?.suspect(at, cycle.now);
     }
     if (this.mayHaveForgotten(before)) return 'not_ready';
-    const minter = replicas.minter(step);
+    const minter = replicas.minter(cycle);
     const { receiptMs = RECEIPT_MS } = this.options;
     const { lastReapEpoch } = must(replicas.ring, 'a ready node has a ring');
     const setting = {
@@ -85,18 +85,18 @@ export class AtomicReplica {
       generation,
       lastReapEpoch,
       receiptMs,
-      wallMs: step.now.wallMs,
+      wallMs: cycle.now.wallMs,
       coordinatorBoot: from.boot,
-      isOutOfTurn: this.turns.isOutOfTurn(message, from.boot, step.now.monoMs),
+      isOutOfTurn: this.turns.isOutOfTurn(message, from.boot, cycle.now.monoMs),
     };
     const result = propose(isRow(before) ? before : undefined, message, setting);
     if (result.row !== undefined) {
       replicas.mutations++;
       replicas.serial = result.serial;
-      replicas.write(step, 'rows', at, before, result.row);
+      replicas.write(cycle, 'rows', at, before, result.row);
     }
     const { verdict, bid, receipt, detail, state } = result;
-    this.turns.record(message, verdict, from.boot, step.now.monoMs);
+    this.turns.record(message, verdict, from.boot, cycle.now.monoMs);
     // An earlier coordinator would skip the reply, and take the key from a lead that seems dead.
     if (verdict === 'blocked' && this.coordinators.unableToFollow('transactions').includes(from.name))
       return 'busy';
@@ -106,7 +106,7 @@ export class AtomicReplica {
 
   /** Storing a late value is harmless, but it counts only if the lead's ballot is still on top (rule 27). */
   private vote(
-    step: Step,
+    cycle: Cycle,
     from: FrameHeader,
     { id, wantsState, state: encoded }: MessageOf<'vote'>,
     { at }: KeyPlacement,
@@ -118,14 +118,14 @@ export class AtomicReplica {
     const before = replicas.find('rows', at);
     const writeIds = state.siblings.map(({ writeId }) => writeId);
     const part = { state, requires: [], encoded };
-    const result = mergeInto(before, part, writeIds, undefined, replicas.minter(step), NOT_A_HINT);
+    const result = mergeInto(before, part, writeIds, undefined, replicas.minter(cycle), NOT_A_HINT);
     if (result.kind === 'clone') {
-      step.effects.push(log('alarm', 'identity_clone', { name: this.options.name }));
+      cycle.effects.push(log('alarm', 'identity_clone', { name: this.options.name }));
       return 'internal';
     }
     if (result.kind !== 'merged') throw new DecodeError('a vote that cannot be merged');
     replicas.mutations++;
-    replicas.storeMerged(step, 'rows', at, before, result);
+    replicas.storeMerged(cycle, 'rows', at, before, result);
     const after = result.row ?? before;
     if (!isRow(after) || this.mayHaveForgotten(after)) return voteReply(id, 'suspect');
     if (after.state === encoded) return voteReply(id, 'granted');

@@ -16,7 +16,7 @@ import {
 } from '@circlet/shared/protocol/coordinator-node/replica.ts';
 import { checkFullKey, type FullKey } from '@circlet/shared/ring/key.ts';
 import { positionOf, vnodeOf } from '@circlet/shared/ring/position.ts';
-import { log, send, type Step } from '../effects.ts';
+import { log, send, type Cycle } from '../effects.ts';
 import { listKeys } from './listing.ts';
 import { hasRoomForWrite } from './room.ts';
 import { Allowances } from './allowances.ts';
@@ -68,80 +68,84 @@ export class ReplicaServer {
     this.atomic = new AtomicReplica(options, replicas, this.allowances, coordinators);
   }
 
-  handle(step: Step, from: FrameHeader, message: ReplicaRequest): void {
-    const reason = this.reasonToRefuse(step, from, message);
-    if (reason === undefined) this.serve(step, from, message);
-    else refuse(step, from, message, reason);
+  handle(cycle: Cycle, from: FrameHeader, message: ReplicaRequest): void {
+    const reason = this.reasonToRefuse(cycle, from, message);
+    if (reason === undefined) this.serve(cycle, from, message);
+    else refuse(cycle, from, message, reason);
   }
 
-  private reasonToRefuse(step: Step, from: FrameHeader, message: ReplicaRequest): RefusalReason | undefined {
+  private reasonToRefuse(
+    cycle: Cycle,
+    from: FrameHeader,
+    message: ReplicaRequest,
+  ): RefusalReason | undefined {
     if (from.toBoot !== this.options.boot) return 'wrong_boot';
     // A deadline beyond the longest timeout means that the sender's estimate of our clock is wrong.
-    const leftMs = message.deadlineMs - step.now.monoMs;
+    const leftMs = message.deadlineMs - cycle.now.monoMs;
     if (leftMs < 0 || leftMs > TIMEOUT_MS_MAX + CLOCK_ERROR_MS) return 'expired';
-    if (!this.topologies.isShared(step, from)) return 'wrong_epoch';
+    if (!this.topologies.isShared(cycle, from)) return 'wrong_epoch';
     if (!this.readiness.ready) return 'not_ready';
     const isWrite = message.kind !== 'read' && !isListRequest(message);
     return isWrite && this.options.store.readOnly ? 'read_only' : undefined;
   }
 
-  private serve(step: Step, from: FrameHeader, message: ReplicaRequest): void {
+  private serve(cycle: Cycle, from: FrameHeader, message: ReplicaRequest): void {
     try {
       if (isListRequest(message)) {
-        this.list(step, from, message);
+        this.list(cycle, from, message);
         return;
       }
       checkFullKey(message.key);
-      if (message.kind === 'read') this.read(step, from, message);
+      if (message.kind === 'read') this.read(cycle, from, message);
       else if (!hasRoomForWrite(this.options.store, this.replicas, message))
-        refuse(step, from, message, 'read_only');
-      else if (message.kind === 'lead' || message.kind === 'merge') this.write(step, from, message);
-      else this.serveAtomic(step, from, message);
+        refuse(cycle, from, message, 'read_only');
+      else if (message.kind === 'lead' || message.kind === 'merge') this.write(cycle, from, message);
+      else this.serveAtomic(cycle, from, message);
     } catch (error) {
       if (!(error instanceof DecodeError)) throw error;
-      step.effects.push(log('warn', 'bad_state', { from: from.name, reason: error.message }));
+      cycle.effects.push(log('warn', 'bad_state', { from: from.name, reason: error.message }));
     }
   }
 
-  private serveAtomic(step: Step, from: FrameHeader, message: AtomicRequest): void {
-    const reply = this.atomic.serve(step, from, message);
-    if (typeof reply === 'string') refuse(step, from, message, reply);
-    else step.effects.push(send(addressOf(from), reply));
+  private serveAtomic(cycle: Cycle, from: FrameHeader, message: AtomicRequest): void {
+    const reply = this.atomic.serve(cycle, from, message);
+    if (typeof reply === 'string') refuse(cycle, from, message, reply);
+    else cycle.effects.push(send(addressOf(from), reply));
   }
 
-  private list(step: Step, from: FrameHeader, message: MessageOf<'list'> | MessageOf<'browse'>): void {
+  private list(cycle: Cycle, from: FrameHeader, message: MessageOf<'list'> | MessageOf<'browse'>): void {
     const { replicas, options } = this;
     const { ring } = replicas;
-    if (ring === undefined || replicas.isRefilling) refuse(step, from, message, 'not_ready');
-    else step.effects.push(send(addressOf(from), listKeys(options.store, replicas, ring.vnodes, message)));
+    if (ring === undefined || replicas.isRefilling) refuse(cycle, from, message, 'not_ready');
+    else cycle.effects.push(send(addressOf(from), listKeys(options.store, replicas, ring.vnodes, message)));
   }
 
   /**
    * Replies in one of three roles: as `owner` from the `rows` table, as `holder` of a hint, or as `stranger`,
    * a fallback that holds nothing.
    */
-  private read(step: Step, from: FrameHeader, message: MessageOf<'read'>): void {
+  private read(cycle: Cycle, from: FrameHeader, message: MessageOf<'read'>): void {
     const placement = this.replicas.place(message.key);
     const bytes = this.oversize(from, message, placement);
     if (bytes !== undefined) {
-      step.effects.push(send(addressOf(from), { kind: 'oversize', id: message.id, bytes }));
+      cycle.effects.push(send(addressOf(from), { kind: 'oversize', id: message.id, bytes }));
       return;
     }
-    const { role, row } = this.loadForRead(step, placement);
+    const { role, row } = this.loadForRead(cycle, placement);
     // A refilling owner or a transition replica may still be missing writes, so neither a row nor its absence
     // is authoritative.
     const mayLackWrites = role === 'owner' && !placement.isAuthoritative;
     const needsRepair = row === 'corrupt' || row?.suspectSince !== undefined;
     if (needsRepair) {
-      step.effects.push(log('alarm', 'row_suspect', { table: role === 'owner' ? 'rows' : 'hints' }));
-      if (role === 'owner') this.replicas.rows?.suspect(placement.at, step.now);
+      cycle.effects.push(log('alarm', 'row_suspect', { table: role === 'owner' ? 'rows' : 'hints' }));
+      if (role === 'owner') this.replicas.rows?.suspect(placement.at, cycle.now);
     }
     // A suspect reply does not count towards the quorum. It still carries the row, which may hold what
     // another corrupt row has lost.
     const found = isRow(row) ? row : undefined;
     const content = needsRepair || mayLackWrites ? 'suspect' : found === undefined ? 'absent' : message.want;
     const states = found === undefined || message.want === 'digest' ? NO_STATES : inParts(found.state);
-    const hintHolders = role === 'owner' ? this.hintExchange.hintHolders(step) : [];
+    const hintHolders = role === 'owner' ? this.hintExchange.hintHolders(cycle) : [];
     for (let part = 0; part < states.length; part++) {
       const reply: MessageOf<'readReply'> = {
         kind: 'readReply',
@@ -156,16 +160,16 @@ export class ReplicaServer {
         contextEpoch: this.replicas.contextEpoch(row),
         hintHolders,
       };
-      step.effects.push(send(addressOf(from), reply));
+      cycle.effects.push(send(addressOf(from), reply));
     }
   }
 
   /** Loads the row or hint that a read returns, and chooses the role in which this node replies. */
-  private loadForRead(step: Step, placement: KeyPlacement): { role: 'owner' | 'holder'; row: StoredRow } {
+  private loadForRead(cycle: Cycle, placement: KeyPlacement): { role: 'owner' | 'holder'; row: StoredRow } {
     const { at, isWriteReplica } = placement;
     if (!isWriteReplica) return { role: 'holder', row: this.replicas.find('hints', at) };
     if (this.mayHoldEarlierHint(placement) && this.options.store.get('hints', at).kind === 'found')
-      return { role: 'holder', row: this.hintMergedWithRow(step, at) };
+      return { role: 'holder', row: this.hintMergedWithRow(cycle, at) };
     return { role: 'owner', row: this.replicas.find('rows', at) };
   }
 
@@ -199,11 +203,11 @@ export class ReplicaServer {
    * Returns the hint merged with this node's own row of the key, which may hold later writes, including a
    * delete.
    */
-  private hintMergedWithRow(step: Step, at: Locator): StoredRow {
+  private hintMergedWithRow(cycle: Cycle, at: Locator): StoredRow {
     const [hint, own] = [this.replicas.find('hints', at), this.replicas.find('rows', at)];
     if (!isRow(hint) || !isRow(own) || (hint.suspectSince ?? own.suspectSince) !== undefined) return hint;
     const state = decodeState(hint.state);
-    const [singleAttempt, minter] = [idsInMask(state, hint.singleAttempt), this.replicas.minter(step)];
+    const [singleAttempt, minter] = [idsInMask(state, hint.singleAttempt), this.replicas.minter(cycle)];
     const merged = mergeInto(own, { state, requires: [] }, singleAttempt, undefined, minter, {
       hintSlots: 0,
       wallMs: 0,
@@ -211,18 +215,18 @@ export class ReplicaServer {
     return merged.kind === 'merged' ? (merged.row ?? own) : hint;
   }
 
-  private write(step: Step, from: FrameHeader, message: WriteRequest): void {
+  private write(cycle: Cycle, from: FrameHeader, message: WriteRequest): void {
     const place = this.replicas.place(message.key);
     const before = this.replicas.find(place.isWriteReplica ? 'rows' : 'hints', place.at);
     const refusal = this.fallbackRefusal(place.isWriteReplica, message, before);
-    if (refusal !== undefined) refuse(step, from, message, refusal);
-    else if (message.kind === 'merge') this.merge(step, from, message, place, before);
-    else this.lead(step, from, message, place, before);
+    if (refusal !== undefined) refuse(cycle, from, message, refusal);
+    else if (message.kind === 'merge') this.merge(cycle, from, message, place, before);
+    else this.lead(cycle, from, message, place, before);
   }
 
   /** Handles the first phase of a write: mints its dot, stores it, and replies with the dot. */
   private lead(
-    step: Step,
+    cycle: Cycle,
     from: FrameHeader,
     message: MessageOf<'lead'>,
     { at, isWriteReplica }: KeyPlacement,
@@ -230,29 +234,32 @@ export class ReplicaServer {
   ): void {
     const bytes = isRow(before) ? before.state.length : 0;
     if (bytes > HEAVY_ROW_BYTES && this.allowances.bytesFor(from.boot, message.id) !== undefined)
-      step.effects.push(send(addressOf(from), { kind: 'oversize', id: message.id, bytes }));
+      cycle.effects.push(send(addressOf(from), { kind: 'oversize', id: message.id, bytes }));
     if (this.isBehind(message, before)) {
-      refuse(step, from, message, 'incomplete');
+      refuse(cycle, from, message, 'incomplete');
       return;
     }
     const hintSlots = isWriteReplica ? 0 : this.targetSlots(message, before);
-    const result = lead(before, message, this.replicas.minter(step), { hintSlots, wallMs: step.now.wallMs });
+    const result = lead(before, message, this.replicas.minter(cycle), {
+      hintSlots,
+      wallMs: cycle.now.wallMs,
+    });
     if (result.kind === 'refused') {
       if (result.reason === 'sequence_passed')
-        step.effects.push(send(addressOf(from), { kind: 'sequencePassed', id: message.id }));
-      else refuse(step, from, message, result.reason);
+        cycle.effects.push(send(addressOf(from), { kind: 'sequencePassed', id: message.id }));
+      else refuse(cycle, from, message, result.reason);
       return;
     }
     if (this.exceedsHintLimits(isWriteReplica, message.key, before, result.row)) {
-      refuse(step, from, message, 'busy');
+      refuse(cycle, from, message, 'busy');
       return;
     }
     this.replicas.mutations++;
     this.replicas.serial = result.serial;
     const table = isWriteReplica ? 'rows' : 'hints';
-    if (result.row !== undefined) this.replicas.write(step, table, at, before, result.row);
-    else if (!isWriteReplica) this.addTargetSlots(step, at, before, hintSlots);
-    alarmOnDoubleDots(step, result.doubleDots);
+    if (result.row !== undefined) this.replicas.write(cycle, table, at, before, result.row);
+    else if (!isWriteReplica) this.addTargetSlots(cycle, at, before, hintSlots);
+    alarmOnDoubleDots(cycle, result.doubleDots);
     const hasSibling = result.hasSibling === true && !message.deleted;
     const after = result.row ?? before;
     const includesState = result.outcome === 'closed' || isTruncated(message.context);
@@ -272,13 +279,13 @@ export class ReplicaServer {
         state: states[part] as Uint8Array,
         siblingLeft: hasSibling && part === 0 ? { id: message.id } : undefined,
       };
-      step.effects.push(send(addressOf(from), reply));
+      cycle.effects.push(send(addressOf(from), reply));
     }
   }
 
   /** Handles the second phase of a write, or a read repair: merges the state that the coordinator sent. */
   private merge(
-    step: Step,
+    cycle: Cycle,
     from: FrameHeader,
     message: MessageOf<'merge'>,
     { at, isWriteReplica }: KeyPlacement,
@@ -286,7 +293,7 @@ export class ReplicaServer {
   ): void {
     const hintSlots = isWriteReplica ? 0 : this.targetSlots(message, before);
     const incoming = decodeState(message.state);
-    const hinting = { hintSlots, wallMs: step.now.wallMs };
+    const hinting = { hintSlots, wallMs: cycle.now.wallMs };
     const part = { state: incoming, requires: message.requires, encoded: message.state };
     // The deadline is that of the read that collected the other owners' states, so that read began no earlier
     // than this.
@@ -297,29 +304,29 @@ export class ReplicaServer {
       part,
       message.singleAttempt,
       othersReadMs,
-      this.replicas.minter(step),
+      this.replicas.minter(cycle),
       hinting,
     );
     if (result.kind === 'clone') {
-      step.effects.push(log('alarm', 'identity_clone', { name: this.options.name }));
-      refuse(step, from, message, 'internal');
+      cycle.effects.push(log('alarm', 'identity_clone', { name: this.options.name }));
+      refuse(cycle, from, message, 'internal');
       return;
     }
     if (result.kind === 'incomplete') {
-      refuse(step, from, message, 'incomplete');
+      refuse(cycle, from, message, 'incomplete');
       return;
     }
     if (result.kind === 'overfull') throw new DecodeError('too many dots of one write');
     if (result.kind === 'merged' && this.exceedsHintLimits(isWriteReplica, message.key, before, result.row)) {
-      refuse(step, from, message, 'busy');
+      refuse(cycle, from, message, 'busy');
       return;
     }
     this.replicas.mutations++;
-    this.replicas.storeMerged(step, isWriteReplica ? 'rows' : 'hints', at, before, result);
+    this.replicas.storeMerged(cycle, isWriteReplica ? 'rows' : 'hints', at, before, result);
     // Writes at the same time in two zones have different leads, neither of which sees the other write.
     const hasSibling = result.kind === 'merged' && leavesSibling(incoming, result.row);
     const siblingLeft = hasSibling ? { id: message.id } : undefined;
-    step.effects.push(send(addressOf(from), { kind: 'mergeReply', id: message.id, siblingLeft }));
+    cycle.effects.push(send(addressOf(from), { kind: 'mergeReply', id: message.id, siblingLeft }));
   }
 
   /**
@@ -388,17 +395,17 @@ export class ReplicaServer {
    * Adds target slots to a hint that already holds the write: a duplicate attempt may be a fallback for other
    * slots.
    */
-  private addTargetSlots(step: Step, at: Locator, before: StoredRow, hintSlots: number): void {
+  private addTargetSlots(cycle: Cycle, at: Locator, before: StoredRow, hintSlots: number): void {
     if (!isRow(before) || (before.hintSlots | hintSlots) === before.hintSlots) return;
-    this.replicas.write(step, 'hints', at, before, { ...before, hintSlots: before.hintSlots | hintSlots });
+    this.replicas.write(cycle, 'hints', at, before, { ...before, hintSlots: before.hintSlots | hintSlots });
   }
 }
 
 /** Sends a refusal. It carries our clock, so that the sender can correct its estimate (rule 15). */
-function refuse(step: Step, to: FrameHeader, { id }: ReplicaRequest, reason: RefusalReason): void {
-  const monoMs = Math.floor(step.now.monoMs);
-  step.effects.push(send(addressOf(to), { kind: 'refused', id, reason, monoMs }));
-  step.effects.push(log('debug', 'request_refused', { reason }));
+function refuse(cycle: Cycle, to: FrameHeader, { id }: ReplicaRequest, reason: RefusalReason): void {
+  const monoMs = Math.floor(cycle.now.monoMs);
+  cycle.effects.push(send(addressOf(to), { kind: 'refused', id, reason, monoMs }));
+  cycle.effects.push(log('debug', 'request_refused', { reason }));
 }
 
 /** The parts of a reply that carries no state. */

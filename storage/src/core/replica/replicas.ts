@@ -10,7 +10,7 @@ import { checkFullKey, type FullKey } from '@circlet/shared/ring/key.ts';
 import { positionOf, prefixOf, vnodeOf } from '@circlet/shared/ring/position.ts';
 import type { Ring } from '@circlet/shared/ring/topology.ts';
 import type { ChangeServer } from '../changes/change-server.ts';
-import { log, type Step } from '../effects.ts';
+import { log, type Cycle } from '../effects.ts';
 import type { HintLedger, HintLimits } from '../hints/hint-ledger.ts';
 import {
   type StoredRow,
@@ -43,7 +43,7 @@ export interface ReplicasOptions extends HintLimits {
   readonly receiptMs?: number | undefined;
 }
 
-/** Is notified of every change to the `rows` table, in the step that makes it. */
+/** Is notified of every change to the `rows` table, in the cycle that makes it. */
 export interface RowObserver {
   changed(at: Locator, before: Row | undefined, after: Row | undefined): void;
   /** A corrupt entry was overwritten or deleted, so its previous content is unknown. */
@@ -104,22 +104,22 @@ export class Replicas {
    * clone was detected.
    */
   mergeFromPeer(
-    step: Step,
+    cycle: Cycle,
     from: string,
     entries: readonly WireStatePart[],
   ): readonly MergedEntry[] | undefined {
-    const decoded = entries.flatMap((entry) => this.decodeEntry(step, from, entry) ?? []);
+    const decoded = entries.flatMap((entry) => this.decodeEntry(cycle, from, entry) ?? []);
     const merged: MergedEntry[] = [];
     for (const { entry, at, part } of decoded) {
       const before = this.find('rows', at);
-      const result = mergeInto(before, part, entry.singleAttempt, undefined, this.minter(step), NOT_A_HINT);
+      const result = mergeInto(before, part, entry.singleAttempt, undefined, this.minter(cycle), NOT_A_HINT);
       if (result.kind === 'clone') {
-        step.effects.push(log('alarm', 'identity_clone', { name: this.options.name }));
+        cycle.effects.push(log('alarm', 'identity_clone', { name: this.options.name }));
         return undefined;
       }
       if (result.kind !== 'merged' && result.kind !== 'vacant') continue;
       this.mutations++;
-      this.storeMerged(step, 'rows', at, before, result);
+      this.storeMerged(cycle, 'rows', at, before, result);
       const isNew = result.kind === 'merged' && result.row !== undefined;
       const row = isNew ? result.row : before;
       merged.push({ entry, prefix: at.prefix, digest: isRow(row) ? row.digest : NO_DIGEST, isNew });
@@ -134,7 +134,7 @@ export class Replicas {
    * the repair is complete.
    */
   completeRepair(
-    step: Step,
+    cycle: Cycle,
     entries: readonly Entry[],
     requestedMs: number,
     lostMs: number,
@@ -143,35 +143,35 @@ export class Replicas {
     for (const entry of entries) {
       const sinceMs =
         entry.kind === 'corrupt'
-          ? this.dropCorrupt(step, entry.at, requestedMs, lostMs)
-          : this.clearSuspect(step, entry.at, requestedMs);
+          ? this.dropCorrupt(cycle, entry.at, requestedMs, lostMs)
+          : this.clearSuspect(cycle, entry.at, requestedMs);
       if (sinceMs !== undefined) waitStartMs = Math.max(waitStartMs ?? sinceMs, sinceMs);
     }
     return waitStartMs;
   }
 
   /** Deletes a corrupt entry for which no other owner has a state, once no write to it can be in flight. */
-  private dropCorrupt(step: Step, at: Locator, requestedMs: number, lostMs: number): number | undefined {
+  private dropCorrupt(cycle: Cycle, at: Locator, requestedMs: number, lostMs: number): number | undefined {
     if (requestedMs <= lostMs + IN_FLIGHT_MS_MAX) return lostMs;
     this.mutations++;
     this.store.delete('rows', at);
     this.rows?.replaced(at);
     this.changes.outdateAll();
-    step.effects.push(log('alarm', 'row_lost'));
+    cycle.effects.push(log('alarm', 'row_lost'));
     return undefined;
   }
 
-  private clearSuspect(step: Step, at: Locator, requestedMs: number): number | undefined {
+  private clearSuspect(cycle: Cycle, at: Locator, requestedMs: number): number | undefined {
     const before = this.find('rows', at);
     if (!isRow(before) || before.suspectSince === undefined) return undefined;
     const nothing = { state: emptyState, requires: [] };
-    const result = mergeInto(before, nothing, [], requestedMs, this.minter(step), NOT_A_HINT);
+    const result = mergeInto(before, nothing, [], requestedMs, this.minter(cycle), NOT_A_HINT);
     if (result.kind !== 'merged' && result.kind !== 'vacant') return undefined;
     this.mutations++;
-    this.storeMerged(step, 'rows', at, before, result);
+    this.storeMerged(cycle, 'rows', at, before, result);
     if (result.kind === 'vacant') return undefined;
     const since = (result.row ?? before).suspectSince;
-    if (since === undefined) step.effects.push(log('info', 'row_healed'));
+    if (since === undefined) cycle.effects.push(log('info', 'row_healed'));
     return since?.monoMs;
   }
 
@@ -195,17 +195,17 @@ export class Replicas {
   }
 
   /** Turns rows of keys that this node does not replicate into hints for all owners, which may lack them. */
-  convertToHints(step: Step, entries: readonly Entry[]): void {
+  convertToHints(cycle: Cycle, entries: readonly Entry[]): void {
     for (const entry of entries) {
       if (entry.kind === 'found') {
         const row = decodeRow(entry.value);
         const before = this.toStoredRow(this.store.get('hints', entry.at));
         const part = { state: stateOf(row), requires: [] };
-        const hinting = { hintSlots: this.allSlots, wallMs: step.now.wallMs };
+        const hinting = { hintSlots: this.allSlots, wallMs: cycle.now.wallMs };
         const singleAttempt = idsInMask(part.state, row.singleAttempt);
-        const result = mergeInto(before, part, singleAttempt, undefined, this.minter(step), hinting);
+        const result = mergeInto(before, part, singleAttempt, undefined, this.minter(cycle), hinting);
         assert(result.kind === 'merged', 'a row from an earlier boot always merges');
-        this.storeMerged(step, 'hints', entry.at, before, result);
+        this.storeMerged(cycle, 'hints', entry.at, before, result);
       }
       this.drop([entry]);
     }
@@ -215,7 +215,7 @@ export class Replicas {
    * Decodes and validates an entry. Returns undefined for an invalid one, which is skipped and stays with its
    * sender.
    */
-  private decodeEntry(step: Step, from: string, entry: WireStatePart) {
+  private decodeEntry(cycle: Cycle, from: string, entry: WireStatePart) {
     try {
       checkFullKey(entry.key);
       const { at, isWriteReplica } = this.place(entry.key);
@@ -231,7 +231,7 @@ export class Replicas {
       return { entry, at, part: { state, requires: entry.requires, encoded: entry.state } };
     } catch (error) {
       if (!(error instanceof DecodeError)) throw error;
-      step.effects.push(log('warn', 'bad_state', { from, reason: error.message }));
+      cycle.effects.push(log('warn', 'bad_state', { from, reason: error.message }));
       return undefined;
     }
   }
@@ -243,7 +243,7 @@ export class Replicas {
 
   /** Stores the result of a merge. */
   storeMerged(
-    step: Step,
+    cycle: Cycle,
     table: Table,
     at: Locator,
     before: StoredRow,
@@ -257,18 +257,18 @@ export class Replicas {
         this.rows?.changed(at, before, undefined);
         // The row replaced a corrupt one, and no other owner had the key.
         this.changes.outdateAll();
-        step.effects.push(log('alarm', 'row_lost'));
+        cycle.effects.push(log('alarm', 'row_lost'));
       } else {
         this.hints?.drop(at, before);
       }
       return;
     }
-    if (result.row !== undefined) this.write(step, table, at, before, result.row);
-    alarmOnDoubleDots(step, result.doubleDots);
+    if (result.row !== undefined) this.write(cycle, table, at, before, result.row);
+    alarmOnDoubleDots(cycle, result.doubleDots);
   }
 
   /** Stores a row in `rows` or `hints`, and notifies the observers. */
-  write({ now }: Step, table: Table, at: Locator, before: StoredRow, row: Row): void {
+  write({ now }: Cycle, table: Table, at: Locator, before: StoredRow, row: Row): void {
     if (table === 'rows') {
       // This wakes the watches of the key. Their replies leave after the commit (rule 34).
       const stamp = this.changes.recordWrite(at, row);
@@ -362,7 +362,7 @@ export class Replicas {
     };
   }
 
-  minter({ now }: Step): Minter {
+  minter({ now }: Cycle): Minter {
     const { name, boot, clusterKey } = this.options;
     const { serial, epoch } = this;
     return { node: name, boot, digestKey: clusterKey, serial, monoMs: now.monoMs, epoch };
@@ -379,8 +379,8 @@ export interface MergedEntry {
   readonly isNew: boolean;
 }
 
-export function alarmOnDoubleDots(step: Step, doubleDots: number): void {
-  if (doubleDots > 0) step.effects.push(log('alarm', 'dot_issued_twice', { dots: doubleDots }));
+export function alarmOnDoubleDots(cycle: Cycle, doubleDots: number): void {
+  if (doubleDots > 0) cycle.effects.push(log('alarm', 'dot_issued_twice', { dots: doubleDots }));
 }
 
 function hasSameSiblings({ siblings }: KeyState, pruned: KeyState): boolean {

@@ -2,7 +2,7 @@ import { rangeOf } from '@circlet/shared/merkle/range.ts';
 import type { MessageOf } from '@circlet/shared/protocol/message.ts';
 import type { Ring } from '@circlet/shared/ring/topology.ts';
 import type { AntiEntropyOptions, ExchangeObserver } from '../anti-entropy/anti-entropy.ts';
-import { type Step, toPeer } from '../effects.ts';
+import { type Cycle, toPeer } from '../effects.ts';
 import type { Replicas } from '../replica/replicas.ts';
 import { rowsAt } from '../transfer/positions.ts';
 import { type RepairRequest, Repairs } from './repairs.ts';
@@ -49,7 +49,7 @@ export class Repairer implements ExchangeObserver {
   }
 
   /** Runs once a second while the node is ready. */
-  tick(step: Step): void {
+  tick(cycle: Cycle): void {
     const { ring } = this;
     const { name, store, repair } = this.options;
     if (ring === undefined || repair === undefined || store.readOnly) return;
@@ -59,26 +59,26 @@ export class Repairer implements ExchangeObserver {
       // Include transition replicas: one of them may have the only remaining copy.
       return ring.writeReplicas(vnode).filter((replica) => replica !== name && !ring.isRemoved(replica));
     };
-    for (const { prefix, id, others } of this.repairs.due(step.now.monoMs, othersOf)) {
+    for (const { prefix, id, others } of this.repairs.due(cycle.now.monoMs, othersOf)) {
       for (const other of others)
-        step.effects.push(toPeer(other, { kind: 'rowsRequest', id, prefixes: [prefix] }));
-      if (others.length === 0) this.completeRepair(step, this.repairs.closeRequest(id));
+        cycle.effects.push(toPeer(other, { kind: 'rowsRequest', id, prefixes: [prefix] }));
+      if (others.length === 0) this.completeRepair(cycle, this.repairs.closeRequest(id));
     }
   }
 
-  onRequestedRows(step: Step, from: string, message: MessageOf<'rowsResponse'>): void {
+  onRequestedRows(cycle: Cycle, from: string, message: MessageOf<'rowsResponse'>): void {
     if (this.repairs.onPage(from, message))
-      this.completeRepair(step, this.repairs.closeRequest(message.requestId));
+      this.completeRepair(cycle, this.repairs.closeRequest(message.requestId));
   }
 
   /** Completes a repair once every other replica has sent its rows at the position. */
-  private completeRepair(step: Step, request: RepairRequest | undefined): void {
+  private completeRepair(cycle: Cycle, request: RepairRequest | undefined): void {
     if (request === undefined) return;
     const { prefix, requestedMs } = request;
     const rows = rowsAt(this.options.store, prefix);
     const isLost = rows.some(({ kind }) => kind === 'corrupt');
-    const lostMs = isLost ? this.repairs.lostSince(prefix, step.now.monoMs) : step.now.monoMs;
-    const waitsFrom = this.replicas.completeRepair(step, rows, requestedMs, lostMs);
+    const lostMs = isLost ? this.repairs.lostSince(prefix, cycle.now.monoMs) : cycle.now.monoMs;
+    const waitsFrom = this.replicas.completeRepair(cycle, rows, requestedMs, lostMs);
     if (waitsFrom !== undefined) this.repairs.retryAfterWait(prefix, waitsFrom);
     else this.repairs.remove(prefix);
   }

@@ -169,7 +169,7 @@ export class Scrub {
   /**
    * Returns whether a leaf has lost rows. A sum taken over several slices proves nothing, because rows may
    * have been written or corrupted in between, so a mismatch is confirmed by recomputing the leaf in this
-   * step.
+   * cycle.
    */
   private isShort(leaf: Range, hash: Words128): boolean {
     return !isEmptyHash(xor(hash, this.trees.hash(leaf))) && this.trees.recount(leaf) === 'short';

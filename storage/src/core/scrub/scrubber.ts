@@ -2,7 +2,7 @@ import type { Ring } from '@circlet/shared/ring/topology.ts';
 import type { AntiEntropyOptions } from '../anti-entropy/anti-entropy.ts';
 import type { Trees } from '../anti-entropy/trees.ts';
 import type { SliceSize, Work } from '../background/job.ts';
-import { log, type Step } from '../effects.ts';
+import { log, type Cycle } from '../effects.ts';
 import type { Pruner } from '../reaping/pruner.ts';
 import type { Replicas } from '../replica/replicas.ts';
 import type { Usage } from '../usage/usage.ts';
@@ -56,7 +56,7 @@ export class Scrubber {
   }
 
   /** Runs once a second while the node is ready. */
-  tick({ now }: Step): void {
+  tick({ now }: Cycle): void {
     const { repair } = this.options;
     if (repair !== undefined) this.quota = this.state?.scrub.quota(repair.scrubRowsPerSecond, now.monoMs);
   }
@@ -69,11 +69,11 @@ export class Scrubber {
     return this.state?.scrub.progress;
   }
 
-  scrubNext(step: Step, size: SliceSize): Work | undefined {
+  scrubNext(cycle: Cycle, size: SliceSize): Work | undefined {
     const { state, quota } = this;
     if (state === undefined || quota === undefined) return undefined;
     const allowed = { rows: Math.min(size.rows, quota.rows), bytes: Math.min(size.bytes, quota.bytes) };
-    const read = this.scrub(step, state, state.scrub, allowed);
+    const read = this.scrub(cycle, state, state.scrub, allowed);
     const left = { rows: quota.rows - read.rows, bytes: quota.bytes - read.bytes };
     this.quota = left.rows > 0 && left.bytes > 0 && this.progress !== undefined ? left : undefined;
     return read;
@@ -91,10 +91,10 @@ export class Scrubber {
    * Reads the next rows before other owners drop their copies (rule 38). A fetch compares Merkle trees, in which a row
    * that has silently gone bad still looks intact.
    */
-  verify(step: Step, size: SliceSize): Work | undefined {
+  verify(cycle: Cycle, size: SliceSize): Work | undefined {
     const { state } = this;
     if (state?.verifier === undefined || this.unverifiedVnodes === 0) return undefined;
-    return this.scrub(step, state, state.verifier, size);
+    return this.scrub(cycle, state, state.verifier, size);
   }
 
   /** The number of rows with something to reap, as far as the scrub has seen. */
@@ -102,16 +102,16 @@ export class Scrubber {
     return this.state?.scrub.reapableRows ?? 0;
   }
 
-  private scrub(step: Step, { usage }: TopologyState, scrub: Scrub, { rows, bytes }: SliceSize): Work {
-    const { monoMs } = step.now;
-    const { suspects, vanished, unindexed, read } = scrub.runSlice(rows, step.now, bytes);
+  private scrub(cycle: Cycle, { usage }: TopologyState, scrub: Scrub, { rows, bytes }: SliceSize): Work {
+    const { monoMs } = cycle.now;
+    const { suspects, vanished, unindexed, read } = scrub.runSlice(rows, cycle.now, bytes);
     for (const prefix of suspects) this.repairer.onCorruptRow(prefix, monoMs);
-    if (vanished > 0) step.effects.push(log('alarm', 'rows_vanished', { leaves: vanished }));
+    if (vanished > 0) cycle.effects.push(log('alarm', 'rows_vanished', { leaves: vanished }));
     if (vanished > 0) usage.discard(monoMs);
     // A scan for changes has passed over such rows.
     if (vanished > 0 || unindexed.length > 0) this.replicas.changes.outdateAll();
     if (unindexed.length === 0 || this.options.store.readOnly) return read;
-    step.effects.push(log('alarm', 'names_damaged', { names: unindexed.length }));
+    cycle.effects.push(log('alarm', 'names_damaged', { names: unindexed.length }));
     for (const at of unindexed) this.options.store.reindex(at);
     return read;
   }

@@ -58,7 +58,7 @@ export interface Store {
 
   /**
    * True if the last acknowledged commits may be missing, with no trace of what they held. It stays true
-   * until `markRecovered`, which is called in the step that completes their recovery from peers.
+   * until `markRecovered`, which is called in the cycle that completes their recovery from peers.
    */
   readonly mayHaveLostCommits: boolean;
   markRecovered(): void;

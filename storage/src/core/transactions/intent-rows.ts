@@ -3,7 +3,7 @@ import { hasIntent, intentIn, registerOf, withoutLosers } from '@circlet/shared/
 import { outlineOf } from '@circlet/shared/causality/state-codec.ts';
 import { DecodeError, Reader } from '@circlet/shared/codec/bytes.ts';
 import type { FullKey } from '@circlet/shared/ring/key.ts';
-import { log, type Step } from '../effects.ts';
+import { log, type Cycle } from '../effects.ts';
 import { mergeInto, NOT_A_HINT } from '../replica/replica.ts';
 import type { Replicas } from '../replica/replicas.ts';
 import { type Row, stateOf } from '../store/row.ts';
@@ -35,7 +35,7 @@ export function rowIntendsWrite(row: Row): boolean {
  * Removes the siblings that rank below a row's top value. No operation would reach one that the key's lead has never
  * seen. An acceptor needs only its tops (rule 26), so this takes no vote.
  */
-export function dropLosers(step: Step, replicas: Replicas, at: Locator, row: Row): void {
+export function dropLosers(cycle: Cycle, replicas: Replicas, at: Locator, row: Row): void {
   const stored = stateOf(row);
   try {
     const state = withoutLosers(stored, registerOf(stored, replicas.ring?.topology.generation ?? ''));
@@ -46,15 +46,15 @@ export function dropLosers(step: Step, replicas: Replicas, at: Locator, row: Row
       { state, requires: [] },
       writeIds,
       undefined,
-      replicas.minter(step),
+      replicas.minter(cycle),
       NOT_A_HINT,
     );
     if (result.kind !== 'merged') return;
     replicas.mutations++;
-    replicas.storeMerged(step, 'rows', at, row, result);
+    replicas.storeMerged(cycle, 'rows', at, row, result);
   } catch (error) {
     // A sibling of a later release must not stop the node.
     if (!(error instanceof DecodeError)) throw error;
-    step.effects.push(log('warn', 'bad_state', { reason: error.message }));
+    cycle.effects.push(log('warn', 'bad_state', { reason: error.message }));
   }
 }

@@ -2,7 +2,7 @@ import { fromLatin1, latin1 } from '@circlet/shared/codec/bytes.ts';
 import { type IntentsHeld, SWEEP_INTENTS_MAX } from '@circlet/shared/protocol/coordinator-node/intents.ts';
 import type { FullKey } from '@circlet/shared/ring/key.ts';
 import type { Coordinators } from '../cluster/coordinators.ts';
-import { send, type Step } from '../effects.ts';
+import { send, type Cycle } from '../effects.ts';
 import { isRow, type Replicas } from '../replica/replicas.ts';
 import type { Row } from '../store/row.ts';
 import type { Locator, Store } from '../store/store.ts';
@@ -21,16 +21,16 @@ const SWEEP_BYTES_MAX = 8 * 1024 * 1024;
  * The store indexes these rows in the commit that writes them, so a restart finds them without a scan.
  */
 export class Intents {
-  private readonly step: Step;
+  private readonly cycle: Cycle;
   private readonly store: Store;
   private readonly replicas: Replicas;
   private readonly coordinators: Coordinators;
   /** By key, oldest first. */
   private readonly rows = new Map<string, { readonly sinceMs: number; dueMs: number }>();
 
-  /** `step` is always the step that the node is handling. */
-  constructor(step: Step, store: Store, replicas: Replicas, coordinators: Coordinators) {
-    this.step = step;
+  /** `cycle` is always the cycle that the node is handling. */
+  constructor(cycle: Cycle, store: Store, replicas: Replicas, coordinators: Coordinators) {
+    this.cycle = cycle;
     this.store = store;
     this.replicas = replicas;
     this.coordinators = coordinators;
@@ -43,7 +43,9 @@ export class Intents {
   /** Undefined if no row has an intent. */
   get held(): IntentsHeld | undefined {
     const [oldest] = this.rows.values();
-    return oldest && { keys: this.rows.size, oldestAgeMs: Math.floor(this.step.now.monoMs - oldest.sinceMs) };
+    return (
+      oldest && { keys: this.rows.size, oldestAgeMs: Math.floor(this.cycle.now.monoMs - oldest.sinceMs) }
+    );
   }
 
   /** Takes a row that was written or deleted, or one that was read and that the index may have wrong. */
@@ -66,8 +68,8 @@ export class Intents {
 
   /** Runs once a second while the node is ready. Keys take turns, so those that cannot be settled hold up no others. */
   sweep(): void {
-    const { step, replicas } = this;
-    const { monoMs } = step.now;
+    const { cycle, replicas } = this;
+    const { monoMs } = cycle.now;
     const due = [...this.rows]
       .filter(([, { dueMs }]) => dueMs <= monoMs)
       .toSorted(([, a], [, b]) => a.dueMs - b.dueMs);
@@ -79,7 +81,7 @@ export class Intents {
       const row = this.check(at);
       // The cleanup after a move drops the row of a key that has gone to other nodes.
       if (isWriteReplica && this.rows.has(name)) {
-        if (row !== undefined && !this.store.readOnly) dropLosers(step, replicas, at, row);
+        if (row !== undefined && !this.store.readOnly) dropLosers(cycle, replicas, at, row);
         keys.push(at.key);
       }
       bytes += row?.state.length ?? 0;
@@ -87,11 +89,11 @@ export class Intents {
     }
     const name = keys.length === 0 ? undefined : this.coordinators.pick('transactions', monoMs);
     if (name !== undefined)
-      step.effects.push(send({ role: 'coordinator', name }, { kind: 'sweepIntents', keys }));
+      cycle.effects.push(send({ role: 'coordinator', name }, { kind: 'sweepIntents', keys }));
   }
 
   private add(name: string): void {
-    const { monoMs } = this.step.now;
+    const { monoMs } = this.cycle.now;
     this.rows.set(name, { sinceMs: monoMs, dueMs: monoMs + SWEEP_AFTER_MS });
   }
 }

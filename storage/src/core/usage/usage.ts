@@ -11,7 +11,7 @@ import {
 import type { FullKey } from '@circlet/shared/ring/key.ts';
 import type { Ring } from '@circlet/shared/ring/topology.ts';
 import { isUpTo, type Trees } from '../anti-entropy/trees.ts';
-import type { Step } from '../effects.ts';
+import type { Cycle } from '../effects.ts';
 import { decodeRow, type Row } from '../store/row.ts';
 import { type Locator, type ScanResult, shareUpTo, type Store, valueBytes } from '../store/store.ts';
 import type { SliceSize, Work } from '../background/job.ts';
@@ -72,7 +72,7 @@ export class Usage {
     return progress.kind === 'counting' && !progress.withTrees ? shareUpTo(progress.cursor) : undefined;
   }
 
-  /** Applies a row write or deletion of the current step. */
+  /** Applies a row write or deletion of the current cycle. */
   changed(at: Locator, before: Row | undefined, after: Row | undefined): void {
     if (!this.isCounted(at) || isInternal(at.key)) return;
     const old = before && liveValueOf(at.key, before.state, this.generation);
@@ -84,7 +84,7 @@ export class Usage {
   }
 
   /** Applies the overwrite of an unreadable row. What the row had added to the counts is unknown. */
-  replaced(at: Locator, { now }: Step): void {
+  replaced(at: Locator, { now }: Cycle): void {
     if (this.isCounted(at)) this.discard(now.monoMs);
   }
 
@@ -99,8 +99,8 @@ export class Usage {
   }
 
   /** Runs once a second. */
-  tick(step: Step): void {
-    const { monoMs, wallMs } = step.now;
+  tick(cycle: Cycle): void {
+    const { monoMs, wallMs } = cycle.now;
     if (this.progress.kind === 'lost') {
       if (monoMs < this.progress.recountAtMs) return;
       this.counts = new BucketCounts(wallMs);

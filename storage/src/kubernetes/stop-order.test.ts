@@ -1,7 +1,7 @@
 import type { HealthReport, MemberHealth } from '@circlet/otel/health-server.ts';
 import { describe, expect, it } from 'vitest';
 import type { PodView } from './api.ts';
-import { CALM_MS, FIRST_MS, GONE_MS, SLOT_MS, Turn, UNUSED_MS } from './turn.ts';
+import { CALM_MS, FIRST_MS, GONE_MS, SLOT_MS, StopOrder, UNUSED_MS } from './stop-order.ts';
 
 const NAMES = ['s-0', 's-1', 's-2', 's-3'];
 const CHECKS = { topology: 'ok', member: 'ok', bus: 'ok', refilled: 'ok', writable: 'ok' };
@@ -40,7 +40,7 @@ function viewsOf({ pods = {}, members = {}, checks, draining, replicas = 4, unpl
   return [set, node] as const;
 }
 
-const decide = (situation: Situation, name = 's-2') => new Turn(name).decide(...viewsOf(situation), 0);
+const decide = (situation: Situation, name = 's-2') => new StopOrder(name).decide(...viewsOf(situation), 0);
 const DOWN = { members: { 's-0': { status: 'down' } } } as const;
 /** The member s-1 was removed, and its pod is Pending. */
 const UNPLACED = { members: { 's-1': null }, pods: { 's-1': { isReady: false } }, unplaced: ['s-1'] };
@@ -81,7 +81,7 @@ it.each<[string, Situation]>([
 });
 
 it('a pod stops at once if the whole cluster stops', () => {
-  expect(new Turn('s-2').decide('ending', viewsOf(DOWN)[1], 0).kind).toBe('stop');
+  expect(new StopOrder('s-2').decide('ending', viewsOf(DOWN)[1], 0).kind).toBe('stop');
 });
 
 it.each<[string, Situation]>([
@@ -103,7 +103,7 @@ it('exactly one of several terminating pods may stop, whenever each was deleted'
     const pods = Object.fromEntries(
       NAMES.map((name, i) => [name, { deletedAtMs: stamps[i], isReady: false }]),
     );
-    const stopping = NAMES.map((name) => new Turn(name)).filter((turn) =>
+    const stopping = NAMES.map((name) => new StopOrder(name)).filter((turn) =>
       [0, FIRST_MS].some((ms) => turn.decide(...viewsOf({ pods }), ms).kind === 'stop'),
     );
     expect(stopping).toHaveLength(1);
@@ -113,7 +113,7 @@ it('exactly one of several terminating pods may stop, whenever each was deleted'
 it('a pod that turns unready just after the pod before it has stopped does not stop too', () => {
   const before = { pods: { 's-0': { deletedAtMs: 4000 } } };
   const overtaking = { pods: { ...before.pods, 's-2': { isReady: false } } };
-  const turn = new Turn('s-2');
+  const turn = new StopOrder('s-2');
   const kinds = [before, before, before, overtaking, overtaking, { ...overtaking, ...DOWN }].map(
     (situation, i) => turn.decide(...viewsOf(situation), i * 5000).kind,
   );
@@ -123,14 +123,14 @@ it('a pod that turns unready just after the pod before it has stopped does not s
 it('a pod that may not list pods still waits for members that are down', () => {
   const kinds = [{}, DOWN].map((situation) => {
     const [set, node] = viewsOf(situation);
-    return new Turn('s-2').decide({ ...set, pods: undefined }, node, 0).kind;
+    return new StopOrder('s-2').decide({ ...set, pods: undefined }, node, 0).kind;
   });
   expect(kinds).toEqual(['stop', 'wait']);
 });
 
 it('a deleted StatefulSet ends a wait only if no other replaces it soon', () => {
   const [set, node] = viewsOf(DOWN);
-  const turn = new Turn('s-2');
+  const turn = new StopOrder('s-2');
   const kinds = [true, false, true, true].map(
     (isDeleted, i) => turn.decide({ ...set, isDeleted }, node, i * GONE_MS).kind,
   );
@@ -139,7 +139,7 @@ it('a deleted StatefulSet ends a wait only if no other replaces it soon', () => 
 
 /** Returns the times within ten minutes at which a pod may stop, if the API refuses it after one look at `seen`. */
 function stopsWithoutApi(seen: Situation, later = seen, name = 's-2'): number[] {
-  const turn = new Turn(name);
+  const turn = new StopOrder(name);
   turn.decide(...viewsOf(seen), 0);
   const [, node] = viewsOf(later);
   return Array.from({ length: 600 }, (_, i) => i * 1000).filter(
@@ -203,7 +203,7 @@ describe('in every combination of the states of three pods', () => {
         replicas,
         checks: { writable: own.health === 'full' ? 'full' : 'ok' },
       });
-      const turn = new Turn(own.name);
+      const turn = new StopOrder(own.name);
       return [0, 1, 2, 3, 4, 5, 6].some(
         (i) => turn.decide(i > 0 && api === 'refuses' ? 'unknown' : set, node, i * SLOT_MS).kind === 'stop',
       );
@@ -262,7 +262,7 @@ describe('a pod that is not serving', () => {
     ['hangs', undefined],
     ['reaches none of the pods that are Ready', viewsOf({ members: alone })[1]],
   ])('stops after a while if it %s', (_, node) => {
-    const turn = new Turn('s-2');
+    const turn = new StopOrder('s-2');
     expect([0, UNUSED_MS - 1, UNUSED_MS].map((ms) => turn.decide(set, node, ms).kind)).toEqual([
       'wait',
       'wait',
@@ -271,7 +271,7 @@ describe('a pod that is not serving', () => {
   });
 
   it('waits anew each time that it recovers', () => {
-    const turn = new Turn('s-2');
+    const turn = new StopOrder('s-2');
     const kinds = [offBus, serving, offBus].map((node, i) => turn.decide(set, node, i * UNUSED_MS).kind);
     expect(kinds).toEqual(['wait', 'wait', 'wait']);
   });
@@ -283,6 +283,6 @@ it('the only pod that is up keeps waiting', () => {
     members: Object.fromEntries(others.map((name) => [name, { status: 'down' }])),
     pods: Object.fromEntries(others.map((name) => [name, { isReady: false }])),
   });
-  const turn = new Turn('s-2');
+  const turn = new StopOrder('s-2');
   expect([0, 2 * UNUSED_MS].map((ms) => turn.decide(...views, ms).kind)).toEqual(['wait', 'wait']);
 });

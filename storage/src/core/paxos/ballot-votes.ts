@@ -7,7 +7,7 @@ import { compareBallots } from './ballot.ts';
  *
  *     collect promises  --majority-->  collect accepts for one document  --majority-->  chosen
  */
-export interface Attempt {
+export interface BallotVotes {
   readonly ballot: Ballot;
   /** The acceptors that have promised, each with what it had accepted before. */
   readonly promises: ReadonlyMap<string, Acceptance | undefined>;
@@ -16,23 +16,27 @@ export interface Attempt {
   readonly acceptors: ReadonlySet<string>;
 }
 
-export function newAttempt(ballot: Ballot): Attempt {
+export function noVotes(ballot: Ballot): BallotVotes {
   return { ballot, promises: new Map(), document: undefined, acceptors: new Set() };
 }
 
-export function withPromise(attempt: Attempt, acceptor: string, accepted: Acceptance | undefined): Attempt {
-  return { ...attempt, promises: new Map([...attempt.promises, [acceptor, accepted]]) };
+export function withPromise(
+  votes: BallotVotes,
+  acceptor: string,
+  accepted: Acceptance | undefined,
+): BallotVotes {
+  return { ...votes, promises: new Map([...votes.promises, [acceptor, accepted]]) };
 }
 
-export function withAcceptor(attempt: Attempt, acceptor: string): Attempt {
-  return { ...attempt, acceptors: new Set([...attempt.acceptors, acceptor]) };
+export function withAcceptor(votes: BallotVotes, acceptor: string): BallotVotes {
+  return { ...votes, acceptors: new Set([...votes.acceptors, acceptor]) };
 }
 
 /**
  * Returns the document that may already have been chosen: the one accepted in the highest ballot (Paxos Made
  * Simple, 2.2, P2c). The proposer must propose that document. If the result is undefined, it may propose any.
  */
-export function highestAccepted({ promises }: Attempt): Uint8Array | undefined {
+export function highestAccepted({ promises }: BallotVotes): Uint8Array | undefined {
   let last: Acceptance | undefined;
   for (const accepted of promises.values()) {
     if (accepted !== undefined && (last === undefined || compareBallots(accepted.ballot, last.ballot) > 0))

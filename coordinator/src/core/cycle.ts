@@ -21,7 +21,7 @@ export type CoordinatorEffect = HostEffect<CoordinatorTimer, CoordinatorResponse
  * The handling of one event: its time, and the effects produced so far. All parts of the machine share one
  * instance.
  */
-export class Step {
+export class Cycle {
   now: Now = { monoMs: 0, wallMs: 0 };
   effects: CoordinatorEffect[] = [];
   private lastId = 0;

@@ -8,7 +8,7 @@ const ROWS_MAX = { scattered: 16, 'in order': 512 };
  * Counts the rows that a node owes to each job that restores copies: one for every write. A saturated node then makes
  * up for a missed write as often as it stores a new one. Time would be no measure, because no slice has a commit to itself.
  */
-export class Arrears {
+export class Debt {
   private earned = 0;
   /** For each job, the value of `earned` up to which it has had its rows. */
   private readonly paid = new Map<JobName, number>();

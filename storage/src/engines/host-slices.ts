@@ -4,7 +4,7 @@ import type { HostJobName, HostJobs, SliceSize } from '../core/background/job.ts
  * Lets the host's jobs wait for the node's runner. A commit group is synchronous, so a job that it resumes runs its
  * slice after the commit, and before the timer by which the runner measures it.
  */
-export class Turns implements HostJobs {
+export class HostSlices implements HostJobs {
   private readonly waiting = new Map<
     HostJobName,
     { resume(size: SliceSize): void; done: number | undefined }

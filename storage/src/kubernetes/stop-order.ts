@@ -40,7 +40,7 @@ const NO_API = 'the Kubernetes API refuses this pod or is unreachable';
  * deletion. That order is the same for all of them, and a pod never waits for a later one that is up, so they cannot
  * deadlock.
  */
-export class Turn {
+export class StopOrder {
   private readonly name: string;
   private readonly deleted = new Streak();
   private readonly abandoned = new Streak();
