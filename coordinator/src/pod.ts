@@ -27,7 +27,8 @@ import type {
   UsageResponse,
 } from './core/admin/operator-requests.ts';
 import type { AtomicRequest, AtomicResponse } from './core/atomic/contract.ts';
-import { type ClientRequest, type Failure, type Outcome, overloaded } from './core/client.ts';
+import { type Failure, type Outcome, overloaded } from './core/client.ts';
+import type { ClientRequest } from './core/request/contract.ts';
 import type { CoordinatorResponse, ClientResponse, OperatorResponse } from './core/responses.ts';
 import {
   type ApiEvent,

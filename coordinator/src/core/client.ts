@@ -1,8 +1,6 @@
 import type { PackedTtl } from '@circlet/shared/causality/ttl.ts';
 import type { Context, Marker } from '@circlet/shared/causality/context.ts';
 import type { KeyState, Sibling, WriteId } from '@circlet/shared/causality/key-state.ts';
-import type { FullKey } from '@circlet/shared/ring/key.ts';
-import type { RequestOrigin } from './request/origin.ts';
 
 /** The quorum parameters of a client request, already validated by the HTTP layer. */
 export interface Quorum {
@@ -61,21 +59,6 @@ export type Condition =
   | { readonly kind: 'absent' }
   | { readonly kind: 'matches'; readonly etags: readonly string[] };
 
-interface RequestBase extends RequestOrigin {
-  readonly key: FullKey;
-  readonly quorum: Quorum;
-}
-
-export interface GetRequest extends RequestBase {
-  readonly kind: 'get';
-  /**
-   * The time of the request, in milliseconds since 1970. Values that have expired by then count as deleted.
-   */
-  readonly atMs: number;
-  /** The result must be at least as new as this context (session guarantee). */
-  readonly atLeast: Context | undefined;
-}
-
 /** The kinds of put and delete. Each has one function in `kinds/`, and so has a touch. */
 export type WriteKind =
   /** Replaces what the client's context covers. This is Dynamo's put, and the only kind that does not read first. */
@@ -111,18 +94,6 @@ export interface KeptTtl {
   readonly endlessId: WriteId | undefined;
 }
 
-export interface WriteRequest extends RequestBase {
-  readonly kind: 'write';
-  readonly writeKind: WriteKind;
-  readonly write: NewWrite;
-  readonly context: Context | undefined;
-  /** Readers of the bucket see only the last of a key's siblings. */
-  readonly isLww: boolean;
-  readonly keepsTtl: KeptTtl | undefined;
-  /** Respond like a get whose result is at least as new as the write. */
-  readonly returnValue: boolean;
-}
-
 /** What a client is told about a successful write. */
 export interface WriteRemarks {
   /** An earlier attempt by the client had stored the write. */
@@ -130,19 +101,6 @@ export interface WriteRemarks {
   /** The lead holds another value, or a delete, beside the write. */
   readonly hasSibling?: true | undefined;
 }
-
-/** Gives the key's live values a new expiry (rule 33). The response is that of a get afterwards. */
-export interface TouchRequest extends RequestBase {
-  readonly kind: 'touch';
-  /** As in a get. */
-  readonly atMs: number;
-  /** Infinite for no expiry. */
-  readonly expiresAtMs: number;
-  /** Readers of the bucket see only the last of a key's siblings. */
-  readonly isLww: boolean;
-}
-
-export type ClientRequest = GetRequest | WriteRequest | TouchRequest;
 
 /** What a read found: the merged siblings, possibly none, and the context that covers exactly them. */
 export interface ReadResult {

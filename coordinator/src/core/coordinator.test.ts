@@ -15,7 +15,8 @@ import {
 import { encodeTopology, NO_TOPOLOGY, NO_NODE, Ring, type Topology } from '@circlet/shared/ring/topology.ts';
 import { OWN_CAPABILITIES } from '@circlet/shared/protocol/peer.ts';
 import { describe, expect, it } from 'vitest';
-import type { Condition, GetRequest, WriteRequest } from './client.ts';
+import type { Condition } from './client.ts';
+import type { GetRequest, WriteRequest } from './request/contract.ts';
 import { RECONNECT_MS } from './cluster/absence.ts';
 import type { CoordinatorResponse } from './responses.ts';
 import { Admission } from './admission/admission.ts';

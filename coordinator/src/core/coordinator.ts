@@ -17,7 +17,7 @@ import type { AtomicRequest } from './atomic/contract.ts';
 import { AtomicExecutor } from './atomic/atomic-executor.ts';
 import { AtomicKeys } from './atomic/atomic-keys.ts';
 import { IntentSweep } from './atomic/intent-sweep.ts';
-import type { ClientRequest } from './client.ts';
+import type { ClientRequest } from './request/contract.ts';
 import { Scheduler } from './flow/scheduler.ts';
 import { Listings } from './list/listings.ts';
 import type { ListRequest } from './list/page.ts';

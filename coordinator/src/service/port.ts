@@ -20,7 +20,7 @@ import type {
   UsageResponse,
 } from '../core/admin/operator-requests.ts';
 import type { AtomicRequest, AtomicResponse } from '../core/atomic/contract.ts';
-import type { ClientRequest } from '../core/client.ts';
+import type { ClientRequest } from '../core/request/contract.ts';
 import type { ClientResponse } from '../core/responses.ts';
 import type { Offset } from '../core/cluster/clock-offset.ts';
 import type { ListResponse, ListRequest } from '../core/list/page.ts';

@@ -1,6 +1,6 @@
 import { unreachable } from '@circlet/shared/assert.ts';
 import { emptyContext } from '@circlet/shared/causality/context.ts';
-import type { TouchRequest, WriteRequest } from '../client.ts';
+import type { TouchRequest, WriteRequest } from '../request/contract.ts';
 import type { ClientResponse } from '../responses.ts';
 import { caught, Failed, type Flow } from '../flow/flow.ts';
 import { type RunEnv, Run, type WriteRun } from '../request/run.ts';

@@ -1,7 +1,8 @@
 import { type Context, emptyContext } from '@circlet/shared/causality/context.ts';
 import { knowsWrite, type WriteId } from '@circlet/shared/causality/key-state.ts';
 import { endOf, exactTtl, expiryOf } from '@circlet/shared/causality/ttl.ts';
-import type { NewWrite, ReadResult, WriteRequest } from '../client.ts';
+import type { NewWrite, ReadResult } from '../client.ts';
+import type { WriteRequest } from '../request/contract.ts';
 import type { ClientResponse } from '../responses.ts';
 import type { Flow } from '../flow/flow.ts';
 import type { WriteRun } from '../request/run.ts';

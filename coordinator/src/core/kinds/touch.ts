@@ -1,7 +1,8 @@
 import { hasExpired, touched, touchedLike } from '@circlet/shared/causality/expiry.ts';
 import type { WriteId } from '@circlet/shared/causality/key-state.ts';
 import { CLOCK_ERROR_MS } from '@circlet/shared/protocol/limits.ts';
-import type { Quorum, ReadResult, TouchRequest } from '../client.ts';
+import type { Quorum, ReadResult } from '../client.ts';
+import type { TouchRequest } from '../request/contract.ts';
 import type { ClientResponse } from '../responses.ts';
 import { Failed, type Flow } from '../flow/flow.ts';
 import { needsOwnersToBeAbsent } from '../request/precondition.ts';

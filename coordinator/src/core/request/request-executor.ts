@@ -1,5 +1,6 @@
 import { type Context, isTruncated } from '@circlet/shared/causality/context.ts';
-import type { ClientRequest, GetRequest, ReadResult } from '../client.ts';
+import type { ReadResult } from '../client.ts';
+import type { ClientRequest, GetRequest } from './contract.ts';
 import type { ClusterState } from '../cluster/cluster-state.ts';
 import { callback, Failed, type Flow } from '../flow/flow.ts';
 import type { Scheduler } from '../flow/scheduler.ts';
