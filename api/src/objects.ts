@@ -3,7 +3,24 @@ import * as z from 'zod';
 import { problemSchema } from './problems.ts';
 
 /** The JSON of siblings, of key listings and of `POST /v1/batch`. */
-const key = { bucket: z.string(), key: z.string() };
+const key = {
+  bucket: z.string(),
+  key: z.string(),
+  atomic: z
+    .boolean()
+    .optional()
+    .describe('Names the atomic key. Coordinators up to 0.4.0 refuse this field.'),
+};
+/** The conditions of a write of an atomic key, in a batch or a transaction. */
+export const tagConditions = {
+  ifMatch: z
+    .string()
+    .regex(/^(\*|"[!#-~]{0,64}")$/)
+    .optional()
+    .describe('The atomic key has this ETag, given with its double quotes, or with `*` any value.'),
+  // Generated clients would send a constant with every operation.
+  ifNoneMatch: z.string().regex(/^\*$/).optional().describe('`*`: the atomic key has no value.'),
+};
 const context = z.string().optional().describe('As `Circlet-Context`.');
 const idempotencyKey = z.string().optional().describe('As `Idempotency-Key`.');
 const sequence = z.int().min(0).optional().describe('As `Circlet-Sequence`.');
@@ -22,6 +39,7 @@ export const operationSchema = z
       ttlSeconds: newTtl.optional(),
       keepTtl: z.boolean().optional().describe('As `Circlet-TTL: keep`.'),
       replace: z.boolean().optional().describe('As `replace=1`.'),
+      ...tagConditions,
       idempotencyKey,
       sequence,
     }),
@@ -73,6 +91,7 @@ export const resultSchema = z
     status: z.int().describe('The HTTP status that this operation would have had as a request of its own.'),
     context: z.string().optional(),
     etag: z.string().optional(),
+    revision: z.string().optional().describe('Of an atomic key, as `Circlet-Revision`.'),
     contentType: z.string().optional(),
     lastModified: dateTime.optional(),
     meta: z.record(z.string(), z.string()).optional(),
@@ -87,6 +106,7 @@ export const resultSchema = z
     existed: z.boolean().optional().describe('As `Circlet-Existed`.'),
     reconcile: z.literal('lww').optional().describe('As `Circlet-Reconcile`.'),
     warning: z.string().optional().describe('As `bucket_ttl` and `sibling` in `Circlet-Warning`.'),
+    final: z.literal(true).optional().describe('As `Circlet-Final`.'),
     problem: problemSchema.optional(),
   })
   .meta({ id: 'Result' });
@@ -103,6 +123,8 @@ export const keysSchema = z
       .array(
         resultSchema
           .omit({
+            revision: true,
+            final: true,
             problem: true,
             superseded: true,
             replayed: true,

@@ -3,6 +3,7 @@ import { KEY_BYTES_MAX, TTL_SECONDS_MAX } from '@circlet/shared/protocol/limits.
 import { TRANSACTION_KEYS_MAX } from '@circlet/shared/transaction/limits.ts';
 import * as z from 'zod';
 import { atomicObjectSchema, patchResultSchema, patchSchema } from './atomic.ts';
+import { tagConditions } from './objects.ts';
 
 /** The JSON of `POST /v1/transaction` and `POST /v1/snapshot`. The coordinator checks the names, to say what is wrong. */
 const name = {
@@ -11,13 +12,7 @@ const name = {
 };
 const decimal = z.string().regex(/^[1-9][0-9]{0,19}$/);
 const condition = {
-  ifMatch: z
-    .string()
-    .regex(/^(\*|"[!#-~]{0,64}")$/)
-    .optional()
-    .describe('The key has this ETag, given with its double quotes, or with `*` any value.'),
-  // Generated clients would send a constant with every operation.
-  ifNoneMatch: z.string().regex(/^\*$/).optional().describe('`*`: the key has no value.'),
+  ...tagConditions,
   ifRevision: decimal.optional().describe('The key has a value with this revision, which is below 2^64.'),
 };
 const ttl = {

@@ -14,8 +14,14 @@ export const watchChangeSchema = z
   .object({
     key: z.string(),
     status: z.literal([200, 300, 404]),
-    ...resultSchema.omit({ status: true, problem: true, superseded: true, existed: true, reconcile: true })
-      .shape,
+    ...resultSchema.omit({
+      status: true,
+      problem: true,
+      final: true,
+      superseded: true,
+      existed: true,
+      reconcile: true,
+    }).shape,
     revision: atomicObjectSchema.shape.revision
       .optional()
       .describe('For an atomic key, as `Circlet-Revision`. A 404 has it if the delete is still stored.'),

@@ -197,11 +197,7 @@ function siblingOf(response: Head, json: Omit<wire.BatchResult, 'status'> | wire
 }
 
 /** One result of a batch or one object of a page. */
-function embeddedResult(
-  response: Head,
-  json: wire.BatchResult & { readonly revision?: string },
-  hasValue: boolean,
-): ReadResult {
+function embeddedResult(response: Head, json: wire.BatchResult, hasValue: boolean): ReadResult {
   return {
     context: json.context,
     etag: json.etag,

@@ -171,8 +171,10 @@ function handlersOf(
     replicas: () => Math.min(replicas(), port.cluster.ring?.resize?.replicas ?? REPLICAS_MAX),
   });
   const objects = new ObjectHandler({ service, buckets, clock, limits, replicas, randomBytes });
+  const atomicService = new AtomicService(requestOptions);
   const batch = new BatchHandler({
     service,
+    atomicService,
     buckets,
     clock,
     limits,
@@ -200,7 +202,6 @@ function handlersOf(
   const waits = { watches, monotonicMs: options.monotonicMs };
   const getObject = withWait(waits, OBJECTS_PREFIX, (request, seen) => objects.get(request, seen));
   const get = getOrList(keys, objectKeySpace(service, buckets), getObject);
-  const atomicService = new AtomicService(requestOptions);
   const atomic = new AtomicHandler({
     service: atomicService,
     buckets,

@@ -19,7 +19,7 @@ const DELETES_EVERY_MS = 10_000;
 
 const ADMIN = new Set<AnyRoute>(ADMIN_ROUTES);
 const PROPERTIES = new Set<string>(['putBucket', 'patchBucket'] satisfies RouteId[]);
-/** Single deletes count too: atomic keys have no batch, and a loop empties a bucket as well as a batch does. */
+/** Single deletes count too: a loop empties a bucket as well as a batch does. */
 const DELETES = new Set<string>(['deleteObject', 'deleteAtomic'] satisfies RouteId[]);
 
 /** Logs who was refused, and who changed what. Reads that succeed are never logged, so polling leaves no lines. */

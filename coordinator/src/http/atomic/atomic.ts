@@ -147,21 +147,21 @@ export class AtomicHandler {
     // A touch is safe to repeat, and a receipt for each Idempotency-Key would soon fill a busy key.
     const unkeyed = { ...head, idempotency: undefined };
     const result = await this.options.service.write(unkeyed, { ...DELETION, kind: 'touch', ttlSeconds });
-    const isAbsent =
-      result.kind === 'failed' &&
-      result.problem.code === 'precondition_failed' &&
-      result.problem.etag === undefined;
-    return writeResponse(
-      request,
-      name,
-      head,
-      isAbsent ? { kind: 'failed', problem: NO_ATOMIC_VALUE } : result,
-    );
+    return writeResponse(request, name, head, resultOfTouch(result));
   }
 
   private valueBytesMax(rules: BucketRules): number {
     return Math.min(this.options.limits.valueBytes, rules.valueBytesMax);
   }
+}
+
+/** The core refuses the touch of a key without a value as it refuses a condition. A client gets 404. */
+export function resultOfTouch(result: AtomicWriteResult): AtomicWriteResult {
+  const isAbsent =
+    result.kind === 'failed' &&
+    result.problem.code === 'precondition_failed' &&
+    result.problem.etag === undefined;
+  return isAbsent ? { kind: 'failed', problem: NO_ATOMIC_VALUE } : result;
 }
 
 type WithReturnValue<T> = T & { readonly returnValue: boolean };

@@ -18,12 +18,16 @@ import { encodeBodyHead } from '../../core/request/body.ts';
 import type { Admission } from '../../core/admission/admission.ts';
 import { BudgetShare } from '../../core/admission/byte-budget.ts';
 import type { HttpRequest } from '../request.ts';
+import { NO_ATOMIC_VALUE } from '../../service/atomic-problems.ts';
+import type { AtomicService } from '../../service/atomic-service.ts';
+import { atomicJson } from '../atomic/atomic-key-space.ts';
+import { checkKindOfKey, conditionOf, reasonOfMalformed, writeAtomic } from '../atomic/batch-operation.ts';
 import { conflictOf } from './conflict.ts';
 import { nonEmptyContext } from '../parse/empty-context.ts';
 import { isoDate } from '../parse/http-date.ts';
 import { isJsonObject, jsonBody } from '../parse/json-body.ts';
 import { EncodedItem, listReply } from './json-list.ts';
-import { bucketOf, keyOfText } from '../parse/key-path.ts';
+import { atomicKeyOf, bucketOf, keyOfText } from '../parse/key-path.ts';
 import {
   BATCH_RESPONSE_BYTES_MAX,
   BATCH_CONCURRENCY,
@@ -71,16 +75,17 @@ type OperationResult =
 /** A failed operation. Its problem becomes JSON when all problems of the batch have been logged. */
 class Failed {
   readonly problem: Problem;
-  readonly context: string | undefined;
+  readonly fields: Pick<BatchResult, 'context' | 'final'> | undefined;
 
-  constructor(problem: Problem, context?: string) {
+  constructor(problem: Problem, fields?: Failed['fields']) {
     this.problem = problem;
-    this.context = context;
+    this.fields = fields;
   }
 }
 
 export interface BatchOptions {
   readonly service: ObjectService;
+  readonly atomicService: AtomicService;
   readonly buckets: Buckets;
   readonly clock: WallClock;
   readonly limits: HttpLimits;
@@ -141,7 +146,7 @@ export class BatchHandler {
     const items = results.map((result) => {
       if (!(result instanceof Failed)) return result;
       const problem = bodies.next().value;
-      return { status: problem?.status, context: result.context, problem };
+      return { status: problem?.status, ...result.fields, problem };
     });
     const reply = listReply('results', items);
     const isRefused = problems.some(({ code }) => code === 'overloaded');
@@ -174,6 +179,8 @@ const RIGHTS_OF: Record<BatchOperation['op'], readonly Right[]> = {
 
 interface Task {
   readonly index: number;
+  /** As the client names the key, and as it is stored. The two differ for an atomic key. */
+  readonly name: FullKey;
   readonly key: FullKey;
   readonly operation: BatchOperation;
 }
@@ -222,9 +229,12 @@ class BatchRun {
         this.valid[index] = task.operation;
         for (const right of RIGHTS_OF[task.operation.op])
           this.principal.authorize(right, task.operation.bucket);
-        const name = latin1(task.key);
-        const queue = byKey.get(name);
-        if (queue === undefined) byKey.set(name, [task]);
+        // A condition reveals what is stored.
+        if (conditionOf(task.operation) !== undefined)
+          this.principal.authorize('read', task.operation.bucket);
+        const id = latin1(task.key);
+        const queue = byKey.get(id);
+        if (queue === undefined) byKey.set(id, [task]);
         else queue.push(task);
       } catch (error) {
         results[index] = new Failed(problemIn(error));
@@ -255,13 +265,12 @@ class BatchRun {
   }
 
   private async runTask(task: Task): Promise<OperationResult> {
-    const { buckets, monotonicMs } = this.options;
-    const { operation } = task;
+    const { buckets } = this.options;
     try {
-      const rules = buckets.cachedRulesFor(task.key) ?? (await this.rulesFor(task));
-      const leftMs = Math.floor(this.deadlineMs - monotonicMs());
-      if (leftMs < TIMEOUT_MS_MIN) return new Failed(OUT_OF_TIME[operation.op]);
-      const result = await this.start(task, this.quorumWithin(rules.quorumDefaults, leftMs), rules);
+      if (task.operation.atomic === true) return await this.runAtomic(task);
+      const rules = buckets.cachedRulesFor(task.name) ?? (await this.rulesFor(task));
+      const quorum = this.quorumWithin(rules.quorumDefaults, this.timeLeftFor(task));
+      const result = await this.start(task, quorum, rules);
       return result.kind === 'failed'
         ? new Failed(this.filterReports(task, result.problem))
         : this.resultOf(task, result, rules);
@@ -270,11 +279,51 @@ class BatchRun {
     }
   }
 
-  private rulesFor({ key, operation }: Task): Promise<BucketRules> {
+  /** As in a request of its own, only a put waits for the bucket's rules. */
+  private async runAtomic(task: Task): Promise<OperationResult> {
+    const { atomicService, buckets } = this.options;
+    const { name, key, operation } = task;
+    if (operation.op === 'get') return await this.getAtomic(task);
+    const put = operation.op === 'put' ? operation : undefined;
+    const rules = put && (buckets.cachedRulesFor(name) ?? (await this.rulesFor(task)));
+    const result = await writeAtomic(atomicService, {
+      key,
+      timeoutMs: this.timeLeftFor(task),
+      operation,
+      put: put && rules && { content: this.bodyWithin(put, rules), rules },
+      principal: this.principal,
+      isRetry: this.isRetry,
+    });
+    if (!('problem' in result)) return result;
+    return new Failed(this.filterReports(task, result.problem), { final: result.isFinal || undefined });
+  }
+
+  private async getAtomic(task: Task): Promise<OperationResult> {
+    const timeoutMs = this.timeLeftFor(task);
+    const obstacle = this.obstacleToGet();
+    if (obstacle !== undefined) return new Failed(obstacle);
+    const result = await this.options.atomicService.get({ key: task.key, timeoutMs });
+    if (result.kind === 'absent') return new Failed(NO_ATOMIC_VALUE);
+    if (result.kind === 'failed') return new Failed(this.filterReports(task, result.problem));
+    return this.counted(atomicJson(result.part), result.part.value.length);
+  }
+
+  /** Throws Refused if too little is left. */
+  private timeLeftFor({ operation }: Task): number {
+    const leftMs = Math.floor(this.deadlineMs - this.options.monotonicMs());
+    if (leftMs < TIMEOUT_MS_MIN) throw new Refused(OUT_OF_TIME[operation.op]);
+    return leftMs;
+  }
+
+  private bodyWithin(put: Parameters<typeof bodyOf>[0], rules: BucketRules): Uint8Array {
+    return bodyOf(put, Math.min(this.options.limits.valueBytes, rules.valueBytesMax));
+  }
+
+  private rulesFor({ name, operation }: Task): Promise<BucketRules> {
     // Otherwise each further operation would wait for a whole timeout.
     if (this.options.monotonicMs() >= this.deadlineMs) throw new Refused(OUT_OF_TIME[operation.op]);
     const { timeoutMs } = this.quorumFor(NO_QUORUM_DEFAULTS);
-    return this.options.buckets.rulesFor(key, operation.op === 'get' ? 'read' : 'write', timeoutMs);
+    return this.options.buckets.rulesFor(name, operation.op === 'get' ? 'read' : 'write', timeoutMs);
   }
 
   private quorumWithin(defaults: QuorumDefaults, leftMs: number): Quorum {
@@ -290,7 +339,7 @@ class BatchRun {
     quorum: Quorum,
     rules: BucketRules,
   ): ObjectResult | Promise<ObjectResult> {
-    const { service, limits, clock } = this.options;
+    const { service, clock } = this.options;
     const { reconcile } = rules;
     if (operation.op === 'touch')
       return service.touch({ key, quorum, ttlSeconds: operation.ttlSeconds, reconcile });
@@ -310,7 +359,7 @@ class BatchRun {
       key,
       quorum,
       method: put === undefined ? 'DELETE' : 'PUT',
-      body: put && bodyOf(put, Math.min(limits.valueBytes, rules.valueBytesMax)),
+      body: put && this.bodyWithin(put, rules),
       ttlSeconds: put?.ttlSeconds,
       keepsTtl: put?.keepTtl,
       replaces: put?.replace,
@@ -339,9 +388,9 @@ class BatchRun {
    * Keeps the operation reports only for a client with the `admin` right, and only once per batch, because
    * failures share a cause.
    */
-  private filterReports({ key }: Task, problem: Problem): Problem {
+  private filterReports({ name }: Task, problem: Problem): Problem {
     if (problem.reports === undefined) return problem;
-    if (this.hasExplained || !this.principal.may('admin', bucketOf(key)))
+    if (this.hasExplained || !this.principal.may('admin', bucketOf(name)))
       return { ...problem, reports: undefined };
     this.hasExplained = true;
     return problem;
@@ -376,13 +425,18 @@ class BatchRun {
     }
     const { representation } = result;
     const bytes = representation.parts.reduce((sum, { value }) => sum + value.length, 0);
+    if (representation.status === 404) return new Failed(NOTHING_STORED, { context: representation.token });
+    return this.counted(valueJson(representation), bytes);
+  }
+
+  /** Counts a get's result, whose values have so many bytes, against the limits of the response. */
+  private counted(json: Omit<BatchResult, 'problem'>, bytes: number): OperationResult {
     this.responseBytes += bytes;
-    if (representation.status === 404) return new Failed(NOTHING_STORED, representation.token);
-    if (bytes <= BATCH_OPERATION_BYTES / 4 && representation.status === 200) {
-      this.share.add(bytes + (representation.token?.length ?? 0));
-      return valueJson(representation);
+    if (bytes <= BATCH_OPERATION_BYTES / 4 && json.status === 200) {
+      this.share.add(bytes + (json.context?.length ?? 0));
+      return json;
     }
-    const encoded = new EncodedItem(valueJson(representation));
+    const encoded = new EncodedItem(json);
     this.share.add(encoded.json.length);
     return encoded;
   }
@@ -442,14 +496,16 @@ function parseTask(index: number, input: unknown): Task {
     const field = parsed.error.issues[0]?.path[0];
     const fieldError = typeof field === 'string' ? `"${field}" is missing or not valid. ` : '';
     throw invalidParameter(
-      'operation',
-      `${fieldError}An operation is {"op": "get" | "put" | "delete", "bucket", "key", "context"?}. A put needs "valueBase64" and may have "contentType", "meta", "ttlSeconds", "keepTtl" and "replace". A put or delete may have "idempotencyKey" and "sequence". A touch is {"op": "touch", "bucket", "key", "ttlSeconds"}. Other fields are not allowed.`,
+      reasonOfMalformed(isJsonObject(input) && input['atomic'] === true),
+      `${fieldError}An operation is {"op": "get" | "put" | "delete", "bucket", "key", "context"?}. A put needs "valueBase64" and may have "contentType", "meta", "ttlSeconds", "keepTtl" and "replace". A put or delete may have "idempotencyKey" and "sequence". A touch is {"op": "touch", "bucket", "key", "ttlSeconds"}. Any operation may have "atomic", and the put of an atomic key "ifMatch" or "ifNoneMatch". Other fields are not allowed.`,
     );
   }
   const operation = parsed.data;
   if (operation.op === 'put' && operation.meta !== undefined)
     operation.meta = (input as typeof operation).meta;
-  return { index, key: keyOfText(operation.bucket, operation.key), operation };
+  checkKindOfKey(operation);
+  const name = keyOfText(operation.bucket, operation.key);
+  return { index, name, key: operation.atomic === true ? atomicKeyOf(name) : name, operation };
 }
 
 /**

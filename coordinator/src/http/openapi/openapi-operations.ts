@@ -467,7 +467,7 @@ export const OPERATION_DOCS: Record<RouteId, OperationDoc> = {
     tag: 'objects',
     summary: 'Run many operations in one request',
     description:
-      'Operations on the same key run in order, and others run concurrently. A batch is not atomic: each operation has its own result.',
+      'Operations on the same key run in order, and others run concurrently. A batch is not atomic: each operation has its own result. An operation with `atomic` is for an atomic key, to which the quorum parameters do not apply.',
     query: 'batch',
     requestHeaders: ['Circlet-Retry', 'traceparent'],
     requestBody: batchSchema,
