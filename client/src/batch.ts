@@ -9,7 +9,7 @@ import { checkedOption, isRecord } from './option-types.ts';
 import { quorumQuery } from './query.ts';
 import { batchResults } from './responses.ts';
 import { pause } from './transport/retry.ts';
-import type { BatchOperation, CallOptions, ReadResult } from './types.ts';
+import type { BatchOperation, CallOptions, ReadResult, RequestOptions } from './types.ts';
 import { needsContext, readOrUndefined, STRICT } from './writes/blind.ts';
 import { identifyWrite, type WriteIdentity } from './writes/writes.ts';
 
@@ -57,6 +57,23 @@ export async function runBatch(
   }
   const run = http.mayResend ? runWithContexts : runChunk;
   for (const chunk of chunksOf(tasks)) await run(http, chunk, options, results);
+  return results;
+}
+
+/** Gets atomic keys. A coordinator of 0.4.0 or earlier refuses each, because it does not know the field. */
+export async function getAtomicBatch(
+  http: Http,
+  bucket: string,
+  keys: readonly string[],
+  options: RequestOptions,
+): Promise<BatchResult[]> {
+  const tasks = keys.map((key, index): Task => {
+    const operation = { op: 'get', bucket, key } as const;
+    const json = JSON.stringify({ ...operation, atomic: true } satisfies wire.BatchOperation);
+    return { index, operation, keyPath: keyPath(bucket, key), json, mayBeApplied: false };
+  });
+  const results: BatchResult[] = [];
+  for (const chunk of chunksOf(tasks)) await runChunk(http, chunk, options, results);
   return results;
 }
 

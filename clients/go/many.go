@@ -72,17 +72,33 @@ func (k *keys[T]) GetMany(ctx context.Context, keys []string) (map[string]T, err
 	return values, nil
 }
 
+// get is an operation of a batch. A coordinator of 0.4.0 or earlier refuses one with Atomic, and single gets follow.
+type get struct {
+	Op     string `json:"op"`
+	Bucket string `json:"bucket"`
+	Key    string `json:"key"`
+	Atomic bool   `json:"atomic,omitempty"`
+}
+
 // readBatch returns the keys that one request could read. The others need a get each, which retries or says why it fails.
 func (k *keys[T]) readBatch(ctx context.Context, keys []string) (map[string]state, error) {
-	// Atomic keys have no batches. JSON would turn a name that is not UTF-8 into another name.
-	if k.kind == "atomic" || !utf8.ValidString(k.name) || slices.ContainsFunc(keys, func(key string) bool { return !utf8.ValidString(key) }) {
+	// JSON would turn a name that is not UTF-8 into another name.
+	if !utf8.ValidString(k.name) || slices.ContainsFunc(keys, func(key string) bool { return !utf8.ValidString(key) }) {
 		return nil, nil
 	}
-	var gets []fields
+	var gets []get
 	for _, key := range keys {
-		gets = append(gets, fields{"op": "get", "bucket": k.name, "key": key})
+		gets = append(gets, get{"get", k.name, key, k.kind == "atomic"})
 	}
-	in, err := k.client.call(ctx, request{method: "POST", route: "batch", query: k.quorum, onlyReads: true}.withJSON("operations", gets))
+	r := request{method: "POST", route: "batch", query: k.quorum, onlyReads: true}
+	// A proxy may refuse only the batch, and a single get of an atomic key needs none.
+	r.isFinal = func(e *Error) bool {
+		return k.kind == "atomic" && e.Status/100 == 4 && e.Status != http.StatusRequestTimeout && e.Status != http.StatusTooManyRequests
+	}
+	in, err := k.client.call(ctx, r.withJSON("operations", gets))
+	if r.isFinal(details(err)) {
+		return nil, nil
+	}
 	var batch struct{ Results []state }
 	if err != nil || parse(in.body, &batch) != nil || len(batch.Results) != len(keys) {
 		return nil, err

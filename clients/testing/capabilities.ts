@@ -1,4 +1,4 @@
-import { drop, type Fault, loseResponse, respond } from '@circlet/cluster/testing/fault-proxy.ts';
+import { drop, edit, type Fault, loseResponse, respond } from '@circlet/cluster/testing/fault-proxy.ts';
 import { expect } from 'vitest';
 import { all, range } from '../../client/testing/helpers.ts';
 import {
@@ -116,6 +116,25 @@ export const CAPABILITIES: typeof SCENARIOS = {
       expect(await call('keep', { atomic })).toEqual([1]);
     }
     expect(proxy.sent('PUT')).toHaveLength(2);
+  },
+
+  async 'Get, set and delete many keys: atomic keys are read also through a proxy that refuses batches'({
+    call,
+    proxy,
+  }) {
+    await call('set', ONE);
+    proxy.fault = ({ path }) => (path === '/v1/batch' ? respond(405) : undefined);
+    expect(await call('getMany', { ...ATOMIC, keys: ['k', 'missing'] })).toEqual({ k: 1 });
+  },
+
+  async 'Get, set and delete many keys: an atomic key that times out in its batch is read again'({
+    call,
+    proxy,
+  }) {
+    await call('set', ONE);
+    const timeout = { type: 'urn:circlet:problem:timeout', code: 'timeout', status: 504, detail: 'Made up.' };
+    proxy.next(edit(() => ({ results: [{ status: 504, problem: timeout }] })));
+    expect(await call('getMany', { ...ATOMIC, keys: ['k'] })).toEqual({ k: 1 });
   },
 
   async 'Get, set and delete many keys: other keys stay'({ call }) {

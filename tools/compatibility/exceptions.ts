@@ -2,7 +2,7 @@ import { RELEASE } from '@circlet/shared/testing/releases.ts';
 
 /** A released test that expects a wrong result, or requests that were no part of its promise. */
 interface Exception {
-  /** The test's title, or a part that no other title has. */
+  /** The test's title, or a part that no other title has. For a test in Python, its whole name. */
   readonly title: string;
   /** `clients` runs the test on today's clients and servers, and `servers` on the release's clients and today's servers. */
   readonly runs: readonly ('clients' | 'servers')[];
@@ -26,6 +26,12 @@ const BACKUP_ADVICE: Exception = {
   title: 'backup prints the detail of a refusal',
   runs: ['clients', 'servers'],
   why: 'The text for people advises only options that `circlet dev` lacks. The problem code is unchanged.',
+};
+
+const THREADS_OF_GET_MANY: Exception = {
+  title: 'test_requests_continue_the_current_span_also_from_the_threads_of_get_many',
+  runs: ['clients'],
+  why: 'It counts a request for each atomic key, and `get_many` now sends one batch.',
 };
 
 const OF_V020: readonly Exception[] = [
@@ -60,8 +66,10 @@ const OF_V020: readonly Exception[] = [
 /** By the commit of the release. */
 export const EXCEPTIONS: Readonly<Record<string, readonly Exception[]>> = {
   [RELEASE.v020]: OF_V020,
+  [RELEASE.v040]: [THREADS_OF_GET_MANY],
   [RELEASE.v030]: [
     BACKUP_ADVICE,
+    THREADS_OF_GET_MANY,
     {
       title: '--help lists the common options and the exit codes',
       runs: ['clients'],

@@ -43,6 +43,12 @@ export class Release {
       cpSync(join(ROOT, path), join(this.root, path), { recursive: true });
   }
 
+  /** One test of vitest runs all those in Python, so its filter cannot leave out one of them. */
+  leaveOutPythonTest(name: string): void {
+    for (const path of this.files('clients/python/testing/*.py'))
+      writeFileSync(join(this.root, path), this.read(path).replace(`def ${name}(`, `def left_out_${name}(`));
+  }
+
   files(...patterns: string[]): string[] {
     return globSync(patterns, { cwd: this.root }).toSorted();
   }

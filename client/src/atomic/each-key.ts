@@ -4,7 +4,7 @@ import { asCircletError, BatchError, type CircletError } from '../errors.ts';
 const IN_FLIGHT_MAX = 32;
 
 /**
- * Atomic keys have no batches, so this runs a call for each key. It returns the results that are not undefined, in
+ * Runs a call for each key. It returns the results that are not undefined, in
  * the order of the keys, or throws a BatchError with them.
  */
 export async function forEachKey<T>(

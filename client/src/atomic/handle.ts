@@ -1,3 +1,4 @@
+import { getAtomicBatch } from '../batch.ts';
 import { type Change, checkChange, checkChanged, isUnchanged, type UNCHANGED } from '../change.ts';
 import { Codec } from '../codec.ts';
 import { deleteAll, type DeleteAllOptions } from '../delete-all.ts';
@@ -14,6 +15,7 @@ import type {
   LockHolder,
   PatchOperation,
   RawPutOptions,
+  ReadResult,
   RequestOptions,
   TtlOptions,
 } from '../types.ts';
@@ -260,10 +262,18 @@ export class AtomicHandle<T> implements AtomicBucket<T> {
     return openMirror((range) => this.watch(range), options);
   }
 
-  async getMany(keys: Iterable<string>, options?: RequestOptions): Promise<Map<string, T>> {
+  async getMany(keys: Iterable<string>, options: RequestOptions = {}): Promise<Map<string, T>> {
     const unique = distinct(keys);
     for (const key of unique) checkName('key', key);
-    return await forEachKey(this.name, unique, (key) => this.get(key, options));
+    const results = await getAtomicBatch(this.#client.http, this.name, unique, this.#withTimeout(options));
+    const reads = new Map(unique.map((key, at) => [key, results[at]]));
+    return await forEachKey(this.name, unique, async (key) => {
+      const read = reads.get(key) as ReadResult | CircletError;
+      if (!(read instanceof CircletError)) return (await this.#entryOf(key, storedOf(read), options))?.value;
+      if (read.retryable) throw read;
+      // An earlier coordinator, or a proxy, may refuse only the batch.
+      return await this.get(key, options);
+    });
   }
 
   async setMany(entries: Iterable<EntryToSet<T>>, options: RequestOptions & TtlOptions = {}): Promise<void> {

@@ -3,16 +3,7 @@ from typing import cast
 
 from ._errors import CircletError
 from ._http import Request
-from ._keys import (
-    BATCH_KEYS,
-    UNCHANGED,
-    Ttl,
-    Unchanged,
-    _Keys,
-    changed,
-    headers_of,
-    operations_request,
-)
+from ._keys import UNCHANGED, Ttl, Unchanged, _Keys, changed, headers_of
 from ._values import Entry, State, V, state_of
 
 
@@ -65,25 +56,6 @@ class AsyncBucket(_Keys[V]):
         request.query["replace"] = 1
         async with self._turn(request.path, end):
             return await self._write(request, end, idempotency_key)
-
-    async def _read_many(self, keys: list[str], end: float) -> dict[str, State | CircletError]:
-        states: dict[str, State | CircletError] = {}
-        for start in range(0, len(keys), BATCH_KEYS):
-            batch = keys[start : start + BATCH_KEYS]
-            request = operations_request(
-                "POST", "/v1/batch", [{"op": "get", "bucket": self._bucket, "key": key} for key in batch]
-            )
-            request.query, request.only_reads = dict(self._quorum), True
-            try:
-                results = (await self._send(request, end)).json()["results"]
-            except CircletError as error:
-                states |= dict.fromkeys(keys[start:], error)
-                break
-            for key, state in zip(batch, results, strict=True):
-                if state["status"] in (200, 300, 404) and not state.get("siblingsOmitted"):
-                    states[key] = state
-        # A single get is retried, and has room for more siblings.
-        return states | await super()._read_many([key for key in keys if key not in states], end)
 
     async def _read_for_update(self, key: str, end: float) -> State:
         """With a merge, goes on without owners that are down: a value that they hold becomes a sibling."""

@@ -113,6 +113,11 @@ def batch_error(errors: dict[str, CircletError], values: dict[str, Any], verb: s
     return error
 
 
+def is_refusal(error: CircletError) -> bool:
+    """Whether waiting is unlikely to help, as after a 4xx of a coordinator or a proxy."""
+    return not error.transient or error._attempts < math.inf
+
+
 def problem_error(problem: dict[str, Any]) -> CircletError:
     transient = problem["status"] in (408, 429) or problem["status"] >= 500
     unknown = problem.get("outcome") == "unknown"

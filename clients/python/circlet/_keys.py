@@ -16,7 +16,7 @@ from typing import Any, Final, Generic, Literal, TypeVar, overload
 import httpx
 
 from ._conditions import Condition, condition_of
-from ._errors import CircletError, batch_error
+from ._errors import CircletError, batch_error, is_refusal
 from ._http import Http, Request, backoff, escape, has_time
 from ._process import process
 from ._values import (
@@ -222,19 +222,20 @@ class _Keys(ABC, Generic[V]):
                 "invalid_parameter",
                 "The prefix must be a non-empty string. Leave it out to delete every key.",
             )
-        deleted, batch = 0, []
+        deleted = 0
         try:
-            async with aclosing(self.keys("" if prefix is ... else prefix, deadline=deadline)) as keys:
-                async for key in keys:
-                    batch.append(key)
-                    if len(batch) == BATCH_KEYS:
+            # The URL of the next page names a key of this one, so that key is deleted first.
+            pages = self._pages("keys", None, deadline, prefix="" if prefix is ... else prefix)
+            async with aclosing(pages):
+                async for keys in pages:
+                    for start in range(0, len(keys), BATCH_KEYS):
+                        batch = keys[start : start + BATCH_KEYS]
                         await self.delete_many(batch, deadline=deadline)
-                        deleted, batch = deleted + len(batch), []
-            await self.delete_many(batch, deadline=deadline)
+                        deleted += len(batch)
         except CircletError as error:
             error.outcome_unknown |= deleted > 0
             raise
-        return deleted + len(batch)
+        return deleted
 
     async def touch(
         self, key: str, ttl: Seconds, *, if_match: Condition | None = None, deadline: float | None = None
@@ -328,6 +329,14 @@ class _Keys(ABC, Generic[V]):
     async def _list(
         self, field: str, limit: int | None, deadline: float | None, **given: object
     ) -> AsyncGenerator[Any, None]:
+        async with aclosing(self._pages(field, limit, deadline, **given)) as pages:
+            async for found in pages:
+                for item in found:
+                    yield item
+
+    async def _pages(
+        self, field: str, limit: int | None, deadline: float | None, **given: object
+    ) -> AsyncGenerator[list[Any], None]:
         if limit is not None and not (isinstance(limit, int) and limit >= 0):
             raise CircletError("invalid_parameter", "The limit must be a whole number, and not negative.")
         query = {name: value for name, value in given.items() if value} | {"r": self._quorum.get("r")}
@@ -339,8 +348,7 @@ class _Keys(ABC, Generic[V]):
             found = page[field]
             if page.get("prefixes"):
                 found = sorted(found + page["prefixes"], reverse="reverse" in query)
-            for item in found:
-                yield item
+            yield found
             if page["cursor"] is None:
                 return
             query["cursor"] = page["cursor"]
@@ -412,7 +420,28 @@ class _Keys(ABC, Generic[V]):
         return state_of(await self._send(self._request("GET", key), end))
 
     async def _read_many(self, keys: list[str], end: float) -> dict[str, State | CircletError]:
-        return await self._each(keys, lambda key: self._read(key, end))
+        states: dict[str, State | CircletError] = {}
+        is_atomic = self._kind == "atomic"
+        # A coordinator of 0.4.0 or earlier refuses each operation with `atomic`, and single gets follow.
+        get = {"op": "get", "bucket": self._bucket} | ({"atomic": True} if is_atomic else {})
+        for start in range(0, len(keys), BATCH_KEYS):
+            batch = keys[start : start + BATCH_KEYS]
+            request = operations_request("POST", "/v1/batch", [get | {"key": key} for key in batch])
+            request.query, request.only_reads = dict(self._quorum), True
+            # A proxy may refuse only the batch, and a single get of an atomic key needs none.
+            request.is_final = lambda error: is_atomic and is_refusal(error)
+            try:
+                results = (await self._send(request, end)).json()["results"]
+            except CircletError as error:
+                if not request.is_final(error):
+                    states |= dict.fromkeys(keys[start:], error)
+                break
+            for key, state in zip(batch, results, strict=True):
+                if state["status"] in (200, 300, 404) and not state.get("siblingsOmitted"):
+                    states[key] = state
+        # A single get is retried, and has room for more siblings.
+        rest = [key for key in keys if key not in states]
+        return states | await self._each(rest, lambda key: self._read(key, end))
 
     async def _each(
         self, keys: list[str], call: Callable[[str], Awaitable[D]]

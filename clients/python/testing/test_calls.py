@@ -132,7 +132,7 @@ class Calls(WithBucket):
         self.assertEqual(list(self.keys.keys(limit=20_000)), ["a", "b", "c"])
         self.assertRaisesRegex(CircletError, "invalid_parameter", list, self.keys.keys(limit=-1))
 
-    def test_get_many_returns_the_present_keys_in_order_and_batches_ordinary_ones(self) -> None:
+    def test_get_many_returns_the_present_keys_in_order_and_batches_them(self) -> None:
         async_client, wanted = AsyncCirclet(), ["b", "missing", "a/ü", "b"]
         for keys, async_keys in ((self.keys, async_client.atomic), (self.ordinary, async_client.bucket)):
             keys.set("a/ü", None)
@@ -141,9 +141,9 @@ class Calls(WithBucket):
             self.assertEqual(asyncio.run(async_keys(self.name).get_many(wanted)), {"b": 2, "a/ü": None})
             self.assertEqual(keys.get_many([]), {})
             self.assertRaisesRegex(CircletError, "invalid_parameter", keys.get_many, "ab")
-        with requests() as seen:
-            self.assertEqual(self.ordinary.get_many([*map(str, range(300)), "b"]), {"b": 2})
-        self.assertEqual(len(seen), 2)
+            with requests() as seen:
+                self.assertEqual(keys.get_many([*map(str, range(300)), "b"]), {"b": 2})
+            self.assertEqual(len(seen), 2)
 
     def test_get_many_names_the_keys_that_failed_and_keeps_the_others(self) -> None:
         for handle in (self.client.atomic, self.client.bucket):

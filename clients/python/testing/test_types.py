@@ -81,12 +81,12 @@ class Types(WithBucket):
 class Traces(WithBucket):
     TRACEPARENT = f"00-{'0' * 31}a-{'0' * 15}b-01"
 
-    def test_requests_continue_the_current_span_also_from_the_threads_of_get_many(self) -> None:
+    def test_requests_continue_the_current_span_also_from_the_threads_of_delete_many(self) -> None:
         span = trace.NonRecordingSpan(trace.SpanContext(10, 11, False, trace.TraceFlags(1)))
         with requests() as seen:
             self.keys.get("k")
             with trace.use_span(span):
-                self.keys.get_many(["a", "b"])
+                self.keys.delete_many(["a", "b"])
                 Circlet(traceparent=lambda: None).atomic(self.name).get("k")
         sent = [request.headers.get("traceparent") for request in seen]
         self.assertEqual(sent, [None, self.TRACEPARENT, self.TRACEPARENT, None])
