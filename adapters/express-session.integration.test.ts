@@ -22,6 +22,24 @@ it.each(['/page', '/click'])(
   },
 );
 
+it('a proxy in front of the cluster sees too little of a cookie to act as its user', async () => {
+  const proxy = await proxyTo(url);
+  const server = await sessionServer(proxy.url, 'logged');
+  const cookie = await server.login();
+  expect(await server.visit('/click', cookie)).toBe('ada');
+  const id = proxy.sent('GET')[0]?.path.split('/').at(-1);
+  const signature = decodeURIComponent(cookie).split(`${id}.`)[1];
+  const seen = proxy.seen.map(({ path, headers, body }) => [
+    decodeURIComponent(path),
+    headers,
+    body.toString(),
+  ]);
+  expect(signature).toHaveLength(43);
+  expect(JSON.stringify(seen)).not.toContain(signature);
+  for (const bare of [id, `s:${id}`])
+    expect(await server.visit('/page', `connect.sid=${bare}`)).toBe('nobody');
+});
+
 it('a page view renews the session in two requests, and does not undo a change that overlaps it', async () => {
   const one = await sessionServer(url, 'renewed');
   const cookie = await one.login();

@@ -1,27 +1,14 @@
 import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
-import { delimiter, join } from 'node:path';
+import { join } from 'node:path';
 import { startCluster } from 'circlet/testing';
-import { afterAll, beforeAll, describe, expect, it } from 'vitest';
+import { afterAll, describe, expect, it } from 'vitest';
+import { installDjango } from './testing/install-django.ts';
 import { PYTHON_SOURCES, run } from './testing/install.ts';
 
-const DJANGO = '5.2.20';
-
 const folder = mkdtempSync(join(tmpdir(), 'circlet-django-'));
-const python = join(folder, 'bin/python');
-const sources = join(folder, `django-${DJANGO}`);
-const PYTHONPATH = [sources, join(sources, 'tests')].join(delimiter);
 afterAll(() => rmSync(folder, { recursive: true }));
-
-beforeAll(async () => {
-  const pip = [python, '-m', 'pip', '--quiet'];
-  const pinned = ['-c', 'testing/requirements.txt', '-r', 'testing/requirements-django.txt'];
-  await run(folder, ['python3', '-m', 'venv', '.']);
-  await run(PYTHON_SOURCES, [...pip, 'install', '--no-compile', ...pinned, 'pytest', '.']);
-  // Only the source package has the tests.
-  await run(folder, [...pip, 'download', '--no-deps', '--no-binary=django', `django==${DJANGO}`]);
-  await run(folder, ['tar', '-xzf', `${sources}.tar.gz`]);
-}, 400_000);
+const { python, PYTHONPATH } = await installDjango(folder);
 
 it('importing the client does not import Django', async () => {
   const program = 'import sys, circlet, circlet.testing; print("django" in sys.modules)';

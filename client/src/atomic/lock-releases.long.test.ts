@@ -1,10 +1,10 @@
-import { mkdirSync, mkdtempSync, rmSync, symlinkSync } from 'node:fs';
+import { mkdirSync, mkdtempSync, rmSync } from 'node:fs';
 import { createRequire } from 'node:module';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { hasHistory, previousReleaseIn } from '@circlet/cluster/testing/earlier-release.ts';
 import { clusterForFile } from '@circlet/cluster/testing/fixtures.ts';
-import { startLocalCluster } from '@circlet/cluster/testing/local-cluster.ts';
+import { startHalfUpgraded } from '@circlet/cluster/testing/half-upgraded.ts';
 import { RELEASE } from '@circlet/shared/testing/releases.ts';
 import { afterAll, describe, type ExpectStatic, it, onTestFinished } from 'vitest';
 import { failureOf, newBucket, range } from '../../testing/helpers.ts';
@@ -121,18 +121,10 @@ it.skipIf(!hasReleases)('clients of four releases take turns at one lock', async
   );
 });
 
-/** Starts a cluster of an earlier release, and upgrades the first of its two coordinators. */
 async function halfUpgraded(release: string) {
-  const root = join(folder, `running-${release}`);
-  symlinkSync(rootOf(release), root);
-  const cluster = await startLocalCluster({ root, coordinators: 2 });
+  const cluster = await startHalfUpgraded(rootOf(release));
   onTestFinished(() => cluster.down());
-  rmSync(root);
-  symlinkSync(join(import.meta.dirname, '../../..'), root);
-  await cluster.supervisor.stop('coordinator-0');
-  await cluster.supervisor.start('coordinator-0');
-  const [today = '', earlier = ''] = cluster.urls;
-  return { today, earlier };
+  return cluster;
 }
 
 it.skipIf(!hasReleases)(

@@ -126,9 +126,7 @@ class AsyncAtomic(_Keys[V]):
         self, key: str, *, idempotency_key: str | None = None, deadline: float | None = None
     ) -> bool:
         """Returns whether the key had a value, if the token may read it."""
-        response = await self._write(
-            Request("DELETE", self._path(key)), self._http.end(deadline), idempotency_key
-        )
+        response = await self._write(self._request("DELETE", key), self._http.end(deadline), idempotency_key)
         return bool(response.headers.get("circlet-existed") == "true")
 
     async def take(self, key: str, *, deadline: float | None = None) -> V | None:
@@ -229,6 +227,15 @@ class AsyncAtomic(_Keys[V]):
             if error.code != "precondition_failed" or error.outcome_unknown:
                 raise
             return None
+
+
+class SecretKeys(AsyncAtomic[V]):
+    """Keeps keys out of URLs, which proxies log. It has only what Django's cache needs, and no metadata."""
+
+    def _request(
+        self, method: str, key: str, headers: dict[str, str] | None = None, body: bytes = b""
+    ) -> Request:
+        return replace(super()._request(method, key, headers, body), secret=(self._bucket, key))
 
 
 def _written(value: V, request: Request, response: httpx.Response, ttl: Ttl, old: Entry | None) -> Entry[V]:

@@ -6,7 +6,7 @@ import random
 import re
 import ssl
 import sys
-from collections.abc import AsyncGenerator, Callable, Sequence
+from collections.abc import AsyncGenerator, Callable, Mapping, Sequence
 from contextlib import asynccontextmanager
 from dataclasses import dataclass, field
 from http.client import HTTPException
@@ -21,6 +21,7 @@ import httpx
 from ._errors import ATTEMPTS, CircletError, check
 from ._io import AsyncIO, BlockingIO, Stream
 from ._process import Process, process
+from ._secret_keys import batch_of, lacks_atomic_batches, response_in
 
 ATTEMPT_SECONDS = 7.0  # A coordinator gives up after five.
 DEADLINE_MAX = 300  # A retry must arrive while its receipt lasts.
@@ -49,8 +50,12 @@ class Request:
     """It changes nothing, although it is no GET."""
     is_repeatable: bool = True
     """It may be sent again after an attempt with an unknown outcome."""
+    secret: tuple[str, str] | None = None
+    """The bucket and the atomic key, if they must go into the body instead of the path."""
     sent: float = 0
     """When the latest attempt began."""
+    received: Mapping[str, str] = field(default_factory=dict)
+    """The headers of the latest attempt's response."""
 
 
 def escape(name: str) -> str:
@@ -239,12 +244,11 @@ class Http:
             untried = max(0, len(self.urls) - 1 - failures)
             patience = min(1, left / (untried + 1)) if untried and may_overlap else ATTEMPT_SECONDS
             seconds = min(left, request.waits + patience)
-            headers, request.sent = httpx.Headers(), monotonic()
+            request.received, request.sent = {}, monotonic()
             try:
-                async with self.attempt(request, seconds) as stream:
-                    headers = stream[0].headers
-                    return await read_response(stream, request.sent + seconds)
+                return await self._exchange(request, seconds)
             except CircletError as failure:
+                headers = request.received
                 # The refusal of a retry says nothing about earlier attempts, unless the key has recorded it.
                 unknown = (unknown or failure.outcome_unknown) and headers.get("circlet-final") != "true"
                 # A retry that the deadline cut short says less than those before it.
@@ -267,6 +271,32 @@ class Http:
                 self.warn(f"A call goes on until its deadline after {error}")
             await self.io.sleep(pause)
         raise error
+
+    async def _exchange(self, request: Request, seconds: float) -> httpx.Response:
+        """Makes one attempt, and reads its response."""
+        end = request.sent + seconds
+        if request.secret:
+            body = batch_of(request.secret, request.method, request.headers, request.body)
+            retry = request.headers.get("Circlet-Retry", "false")
+            batch = Request(
+                "POST", "/v1/batch", {}, {"Content-Type": "application/json", "Circlet-Retry": retry}, body
+            )
+            try:
+                async with self.attempt(batch, seconds) as stream:
+                    request.received = stream[0].headers
+                    response = response_in(await read_response(stream, end))
+                    request.received = response.headers
+                    stream[0].status_code = response.status_code  # A 5xx also ends the connection.
+                    check(response)
+                    return response
+            except CircletError as error:
+                if not lacks_atomic_batches(error):
+                    raise
+            self.warn("A coordinator runs 0.4.0 or earlier, so session keys stand in URLs. Upgrade it.")
+            seconds = max(0.01, end - monotonic())
+        async with self.attempt(request, seconds) as stream:
+            request.received = stream[0].headers
+            return await read_response(stream, end)
 
 
 async def read_response(stream: Stream, end: float) -> httpx.Response:

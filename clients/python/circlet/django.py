@@ -3,6 +3,7 @@
 import atexit
 import math
 import pickle
+import re
 import zlib
 from collections.abc import Iterable, Mapping
 from hashlib import sha256
@@ -16,7 +17,9 @@ from django.core.cache.backends.base import DEFAULT_TIMEOUT, BaseCache, default_
 from django.core.exceptions import ImproperlyConfigured
 
 from . import EXISTS, Atomic, Circlet, CircletError
+from ._atomic import SecretKeys
 from ._http import Options
+from ._values import Values
 
 __all__ = ["CircletCache", "SessionStore"]
 
@@ -25,6 +28,8 @@ TTL_SECONDS_MAX = 10 * 366 * 86_400
 NAME_BYTES_MAX = 320  # Three names and their separators fit into a key.
 UNCOMPRESSED_BYTES_MAX = 16_384
 COMPRESSED = b"z"
+# An engine can have its own prefix, so this also knows a session by its cookie. A hexadecimal hash is none.
+SESSION = re.compile(r"^django\.contrib\.sessions\.|(?![0-9a-f]{32}$)[0-9a-z]{32}$")
 
 # Django creates a backend for each thread, and under ASGI for each request. They share their connections.
 _clients: dict[object, Circlet] = {}
@@ -82,34 +87,37 @@ class CircletCache(BaseCache):
             raise ImproperlyConfigured(f"CircletCache needs a deadline in seconds above 0, not {deadline!r}.")
         bucket = options.pop("bucket", "django")
         urls = location.replace(";", ",") if isinstance(location, str) else ",".join(location or [])
-        self._keys: Atomic[bytes] = _client(urls, options).atomic(bucket, format="bytes")
+        client = _client(urls, options)
+        self._keys: Atomic[bytes] = client.atomic(bucket, format="bytes")
+        self._sessions: Atomic[bytes] = Atomic(SecretKeys(client._inner._http, bucket, Values("bytes", None)))
 
     def get(self, key: Any, default: Any = None, version: int | None = None) -> Any:
-        body = self._keys.get(self._key(key, version))
+        body = self._keys_for(key).get(self._key(key, version))
         return default if body is None else _decode(body)
 
     def has_key(self, key: Any, version: int | None = None) -> bool:
-        return self._keys.has(self._key(key, version))
+        return self._keys_for(key).has(self._key(key, version))
 
     def set(self, key: Any, value: Any, timeout: Any = DEFAULT_TIMEOUT, version: int | None = None) -> None:
         name, ttl = self._key(key, version), self._ttl(timeout)
         if ttl is None:
-            self._keys.delete(name)
+            self._keys_for(key).delete(name)
         else:
-            self._keys.set(name, _encode(value), ttl=ttl)
+            self._keys_for(key).set(name, _encode(value), ttl=ttl)
 
     def add(self, key: Any, value: Any, timeout: Any = DEFAULT_TIMEOUT, version: int | None = None) -> bool:
         name, ttl = self._key(key, version), self._ttl(timeout)
         if ttl is None:
-            return not self._keys.has(name)
-        return self._keys.compare_and_set(name, None, _encode(value), ttl=ttl)
+            return not self._keys_for(key).has(name)
+        return self._keys_for(key).compare_and_set(name, None, _encode(value), ttl=ttl)
 
     def touch(self, key: Any, timeout: Any = DEFAULT_TIMEOUT, version: int | None = None) -> bool:
         name, ttl = self._key(key, version), self._ttl(timeout)
-        return self._keys.delete(name) if ttl is None else self._keys.touch(name, ttl)
+        keys = self._keys_for(key)
+        return keys.delete(name) if ttl is None else keys.touch(name, ttl)
 
     def delete(self, key: Any, version: int | None = None) -> bool:
-        return self._keys.delete(self._key(key, version))
+        return self._keys_for(key).delete(self._key(key, version))
 
     def incr(self, key: Any, delta: Any = 1, version: int | None = None) -> Any:
         """Adds atomically, and keeps the expiry."""
@@ -132,7 +140,7 @@ class CircletCache(BaseCache):
 
     def get_many(self, keys: Iterable[Any], version: int | None = None) -> dict[Any, Any]:
         names = {key: self._key(key, version) for key in keys}
-        bodies = self._keys.get_many(names.values())
+        bodies = self._keys_for(*names).get_many(names.values())
         return {key: _decode(bodies[name]) for key, name in names.items() if name in bodies}
 
     def set_many(
@@ -143,15 +151,16 @@ class CircletCache(BaseCache):
             self.delete_many(data, version)
         else:
             bodies = {self._key(key, version): _encode(value) for key, value in data.items()}
-            self._keys.set_many(bodies, ttl=ttl)
+            self._keys_for(*data).set_many(bodies, ttl=ttl)
         return []
 
     def delete_many(self, keys: Iterable[Any], version: int | None = None) -> None:
-        self._keys.delete_many([self._key(key, version) for key in keys])
+        given = list(keys)
+        self._keys_for(*given).delete_many([self._key(key, version) for key in given])
 
     def clear(self) -> None:
-        """Deletes this cache's keys, in all versions."""
-        self._keys.delete_all(prefix=self._folder())
+        """Deletes this cache's keys, in all versions. Any of them may be a session."""
+        self._sessions.delete_all(prefix=self._folder())
 
     # Django would make `aincr` a get and a set, and send the keys of the others one after another.
 
@@ -173,8 +182,12 @@ class CircletCache(BaseCache):
         """Like `set`, but only if the key has a value. Returns whether it had one."""
         name, ttl = self._key(key, None), self._ttl(timeout)
         if ttl is None:
-            return self._keys.delete(name)
-        return self._keys.compare_and_set(name, EXISTS, _encode(value), ttl=ttl)
+            return self._keys_for(key).delete(name)
+        return self._keys_for(key).compare_and_set(name, EXISTS, _encode(value), ttl=ttl)
+
+    def _keys_for(self, *keys: Any) -> Atomic[bytes]:
+        """A session's key ends with its unsigned cookie. Whoever finds it in a log can act as the user."""
+        return self._sessions if any(SESSION.search(str(key)) for key in keys) else self._keys
 
     def _folder(self) -> str:
         """Marks this cache's keys for `clear`. Django's keys cannot: a KEY_FUNCTION may return anything."""

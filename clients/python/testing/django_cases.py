@@ -3,6 +3,7 @@
 import asyncio
 import os
 import socket
+from base64 import urlsafe_b64decode
 from collections.abc import Iterator
 from concurrent.futures import ThreadPoolExecutor
 from decimal import Decimal
@@ -23,6 +24,7 @@ from django.core.exceptions import ImproperlyConfigured
 from django.http import HttpResponse
 from django.test import Client, override_settings
 from django.urls import path
+from test_calls import requests
 
 from circlet import Circlet, CircletError, UnavailableError
 from circlet.django import CircletCache, SessionStore
@@ -195,6 +197,68 @@ def test_a_save_does_not_undo_a_logout_just_before_its_write() -> None:
     with patch.object(session, "get_expiry_age", log_out), pytest.raises(UpdateError):
         session.save()
     assert not session.exists(session.session_key)
+
+
+class OwnPrefix(SessionStore):
+    cache_key_prefix = "shop.sessions"
+
+
+@pytest.mark.parametrize("store", [SessionStore, OwnPrefix])
+@pytest.mark.parametrize("params", [{}, {"KEY_FUNCTION": lambda key, prefix, version: f"{key}:{version}"}])
+def test_no_call_puts_a_cookie_into_a_url_or_a_header(bucket: str, store: Any, params: Any) -> None:
+    with using(OPTIONS={"bucket": bucket}, **params), requests() as seen:
+        session = store()
+        session["photo"] = os.urandom(500_000)
+        session.save()
+        session.save()
+        key = session.cache_key
+        assert cache.touch(key, 5000)
+        assert only_ttl(bucket) == pytest.approx(5000, abs=100)
+        assert cache.get_many([key, "other"]) == {key: {"photo": session["photo"]}}
+        cache.delete_many(iter([key]))
+        assert (cache.touch(key), cache.delete(key), cache.has_key(key)) == (False, False, False)
+        cache.set_many({key: 1})
+        assert (cache.add(key, 2), cache.delete(key), cache.add(key, 3)) == (False, True, True)
+        cache.clear()
+        assert cache.get(key) is None
+    assert not [each for each in seen if session.session_key in f"{each.url} {each.headers.raw}"]
+
+
+def test_the_cursor_of_clear_names_a_key_that_it_has_deleted() -> None:
+    cache.set_many({f"key{at}": 1 for at in range(3)})
+    with (
+        patch("circlet._keys._Keys._complete_page", autospec=True, side_effect=short_page),
+        requests() as seen,
+    ):
+        cache.clear()
+    at, cursor = next(
+        (at, each.url.params["cursor"]) for at, each in enumerate(seen) if b"cursor" in each.url.query
+    )
+    name = urlsafe_b64decode(f"{cursor}==").rstrip(b"\0")
+    assert any(name in each.content for each in seen[:at])
+
+
+async def short_page(keys: Any, request: Any, end: float) -> Any:
+    request.query["limit"] = 2
+    return (await keys._send(request, end)).json()
+
+
+def test_a_get_that_fails_inside_its_batch_is_repeated_and_logs_nobody_out() -> None:
+    session = SessionStore()
+    session["user"] = "ada"
+    session.save()
+    problem = {"status": 504, "code": "timeout", "detail": "Made up."}
+    results = {"results": [{"status": 504, "problem": problem}]}
+    failures = [httpx.Response(200, headers={"circlet-trace-id": "1"}, json=results) for _ in range(2)]
+    send = httpx.HTTPTransport.handle_request
+
+    def fail_twice(transport: httpx.HTTPTransport, request: httpx.Request) -> httpx.Response:
+        assert request.url.path == "/v1/batch"
+        return failures.pop() if failures else send(transport, request)
+
+    with patch.object(httpx.HTTPTransport, "handle_request", fail_twice):
+        assert SessionStore(session.session_key)["user"] == "ada"
+    assert not failures
 
 
 def test_requests_under_asgi_share_a_connection(bucket: str) -> None:

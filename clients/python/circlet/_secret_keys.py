@@ -1,0 +1,70 @@
+"""Sends the request for an atomic key as a batch of one operation, so that the key is not in the URL.
+
+The coordinator makes the same read or write of either form, so each can be the retry of the other.
+"""
+
+import json
+from base64 import b64decode, b64encode
+from typing import Any
+
+import httpx
+
+from ._errors import CircletError
+
+OPERATIONS = {"GET": "get", "PUT": "put", "DELETE": "delete", "POST": "touch"}
+FIELDS = {
+    "Circlet-Sequence": ("sequence", int),
+    "Circlet-TTL": ("ttlSeconds", int),
+    "Content-Type": ("contentType", str),
+    "Idempotency-Key": ("idempotencyKey", str),
+    "If-Match": ("ifMatch", str),
+    "If-None-Match": ("ifNoneMatch", str),
+}
+HEADERS = {
+    "content-type": "contentType",
+    "circlet-etag": "etag",
+    "circlet-existed": "existed",
+    "circlet-expires": "expiresAt",
+    "circlet-final": "final",
+    "circlet-revision": "revision",
+    "circlet-ttl": "ttlSeconds",
+    "circlet-warning": "warning",
+}
+
+
+def batch_of(name: tuple[str, str], method: str, headers: dict[str, str], body: bytes) -> bytes:
+    """Fails on a header that an operation cannot carry, rather than leave it out."""
+    operation: dict[str, object] = {
+        "op": OPERATIONS[method],
+        "atomic": True,
+        "bucket": name[0],
+        "key": name[1],
+    }
+    # The If-None-Match of a get only spares the download.
+    for header, text in headers.items() if method != "GET" else ():
+        if header != "Circlet-Retry":
+            field, convert = FIELDS[header]
+            operation[field] = convert(text)
+    if method == "PUT":
+        operation["valueBase64"] = b64encode(body).decode()
+    return json.dumps({"operations": [operation]}).encode()
+
+
+def response_in(batch: httpx.Response) -> httpx.Response:
+    """Returns the response that the operation would have had as a request of its own."""
+    result: dict[str, Any] = batch.json()["results"][0]
+    headers = {
+        name: batch.headers[name] for name in ("circlet-trace-id", "retry-after") if name in batch.headers
+    }
+    for name, field in HEADERS.items():
+        if field in result:
+            headers[name] = result[field] if isinstance(result[field], str) else json.dumps(result[field])
+    body = b64decode(result.get("valueBase64", ""))
+    if "problem" in result:
+        headers["content-type"], body = "application/problem+json", json.dumps(result["problem"]).encode()
+    return httpx.Response(result["status"], headers=httpx.Headers(headers, encoding="latin-1"), content=body)
+
+
+def lacks_atomic_batches(error: CircletError) -> bool:
+    """Only a coordinator of 0.4.0 or earlier refuses an operation on an atomic key with this reason."""
+    return error.code == "invalid_parameter" and error.problem.get("reason") == "operation"
