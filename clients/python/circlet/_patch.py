@@ -1,9 +1,10 @@
 """The operations of `patch`. A `path` names members from the outermost object inwards."""
 
-from dataclasses import dataclass, field
+from dataclasses import KW_ONLY, dataclass
 from datetime import datetime
 from typing import Any, Literal, NotRequired, TypedDict, cast
 
+from ._extras import Extra, WithExtras, extra
 from ._values import Revision, expiry_of
 
 
@@ -41,14 +42,15 @@ def increment_of(by: int, min: int | None, max: int | None) -> Operation:
 
 
 @dataclass(frozen=True)
-class Patched:
+class Patched(WithExtras):
     etag: str
     ttl: int | None
     """The seconds left, or None if the value never expires."""
     counter: int | None
     """The result of the first increment."""
-    revision: Revision | None = field(default=None, compare=False, kw_only=True)
-    _expires: str | None = field(default=None, compare=False, repr=False, kw_only=True)
+    _: KW_ONLY
+    revision: Extra[Revision | None] = extra()
+    _expires: Extra[str | None] = extra()
 
     @property
     def expires_at(self) -> datetime | None:

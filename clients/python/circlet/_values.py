@@ -2,13 +2,14 @@ import json
 import re
 from base64 import b64decode
 from collections.abc import Callable, Mapping
-from dataclasses import dataclass, field
+from dataclasses import KW_ONLY, dataclass, field
 from datetime import datetime
 from typing import TYPE_CHECKING, Any, Generic, Literal, TypeVar
 
 import httpx
 
 from ._errors import CircletError
+from ._extras import Extra, WithExtras, extra
 
 if TYPE_CHECKING:
     import typing_extensions
@@ -41,16 +42,16 @@ class Revision(int):
 
 
 @dataclass(frozen=True)
-class Entry(Generic[V]):
+class Entry(WithExtras, Generic[V]):
     value: V
     etag: str | None
     ttl: int | None
     """The seconds left, or None if the value never expires."""
     _headers: dict[str, str] = field(repr=False)
     """The content type and metadata, which an update keeps."""
-    revision: Revision | None = field(default=None, compare=False, kw_only=True)
-    _expires: str | None = field(default=None, compare=False, repr=False, kw_only=True)
-    """A datetime here would keep `json.dumps` from taking the result of `dataclasses.asdict`."""
+    _: KW_ONLY
+    revision: Extra[Revision | None] = extra()
+    _expires: Extra[str | None] = extra()
 
     @property
     def expires_at(self) -> datetime | None:

@@ -1,13 +1,14 @@
 import json
 from collections.abc import AsyncGenerator, Awaitable, Callable
 from contextlib import aclosing
-from dataclasses import dataclass, field
+from dataclasses import KW_ONLY, dataclass
 from time import monotonic
 from typing import Any, Generic, Literal
 
 import httpx
 
 from ._errors import ATTEMPTS, CircletError, problem_error
+from ._extras import Extra, WithExtras, extra
 from ._http import ATTEMPT_SECONDS, Http, Request, backoff, has_time, log, read_response
 from ._process import process
 from ._values import Entry, State, V, siblings_of
@@ -18,13 +19,14 @@ Event = tuple[str, str | None, dict[str, Any]]
 
 
 @dataclass(frozen=True)
-class Change(Generic[V]):
+class Change(WithExtras, Generic[V]):
     type: Literal["set", "delete", "error"]
     key: str
     value: V | Any = None
     """None unless the type is "set"."""
     error: CircletError | None = None
-    entry: Entry[V] | None = field(default=None, compare=False, repr=False, kw_only=True)
+    _: KW_ONLY
+    entry: Extra[Entry[V] | None] = extra()
     """What `get_entry` would return. None unless the type is "set"."""
 
     @property
