@@ -138,6 +138,12 @@ it.concurrent('the Python sources pass ruff and mypy --strict', async () => {
     expect(await run(PYTHON_SOURCES, [PYTHON, '-m', ...check.split(' ')])).toBe('');
 });
 
+it.concurrent('Pyright finds the types of values that mypy finds', async () => {
+  const pyright = join(import.meta.dirname, '../node_modules/pyright/index.js');
+  const command = [process.execPath, pyright, '--pythonpath', PYTHON, 'testing/value_types.py'];
+  expect(await run(PYTHON_SOURCES, command)).toMatch(/^0 errors, 0 warnings/m);
+});
+
 it.concurrent('the Go sources pass gofmt, go vet and go test', async () => {
   for (const check of ['gofmt -d .', 'go vet ./...'])
     expect(await run(GO_SOURCES, check.split(' '))).toBe('');

@@ -87,6 +87,15 @@ def _enter(
     return enter
 
 
+def _replaced_by(method: T) -> Callable[[object], T]:
+    """Puts a method in the place of a stub.
+
+    Pyright keeps the type of values only if the method is taken from its class with `[V]`. If that were
+    assigned to a variable, mypy would refuse `Atomic.set`, as an ambiguous access to a generic variable.
+    """
+    return lambda _: method
+
+
 class _BlockingKeys(Generic[V]):
     def __init__(self, inner: _Keys[V]) -> None:
         self._inner = inner
@@ -103,44 +112,72 @@ class _BlockingKeys(Generic[V]):
         """Returns the value, or `default` if the key has none."""
         return run(self._inner.get(key, default, deadline=deadline))
 
-    get_entry = _call(_Keys.get_entry)
-    get_many = _call(_Keys.get_many)
-    has = _call(_Keys.has)
-    set = _call(_Keys.set)
-    set_many = _call(_Keys.set_many)
-    delete_many = _call(_Keys.delete_many)
-    delete_all = _call(_Keys.delete_all)
-    touch = _call(_Keys.touch)
-    keys = _iterate(_Keys.keys)
-    items = _iterate(_Keys.items)
-    entries = _iterate(_Keys.entries)
-    watch = _iterate(_Keys.watch)
+    @_replaced_by(_call(_Keys[V].get_entry))
+    def get_entry(self) -> None: ...
+    @_replaced_by(_call(_Keys[V].get_many))
+    def get_many(self) -> None: ...
+    @_replaced_by(_call(_Keys[V].has))
+    def has(self) -> None: ...
+    @_replaced_by(_call(_Keys[V].set))
+    def set(self) -> None: ...
+    @_replaced_by(_call(_Keys[V].set_many))
+    def set_many(self) -> None: ...
+    @_replaced_by(_call(_Keys[V].delete_many))
+    def delete_many(self) -> None: ...
+    @_replaced_by(_call(_Keys[V].delete_all))
+    def delete_all(self) -> None: ...
+    @_replaced_by(_call(_Keys[V].touch))
+    def touch(self) -> None: ...
+    @_replaced_by(_iterate(_Keys[V].keys))
+    def keys(self) -> None: ...
+    @_replaced_by(_iterate(_Keys[V].items))
+    def items(self) -> None: ...
+    @_replaced_by(_iterate(_Keys[V].entries))
+    def entries(self) -> None: ...
+    @_replaced_by(_iterate(_Keys[V].watch))
+    def watch(self) -> None: ...
 
 
 class Bucket(_BlockingKeys[V]):
     """Ordinary keys, which keep concurrent writes as siblings."""
 
     _inner: AsyncBucket[V]
-    update = _call(AsyncBucket.update)
-    delete = _call(AsyncBucket.delete)
+
+    @_replaced_by(_call(AsyncBucket[V].update))
+    def update(self) -> None: ...
+    @_replaced_by(_call(AsyncBucket[V].delete))
+    def delete(self) -> None: ...
 
 
 class Atomic(_BlockingKeys[V]):
     """Atomic keys, which have one value and need a majority of their owners."""
 
     _inner: AsyncAtomic[V]
-    put = _call(AsyncAtomic.put)
-    take = _call(AsyncAtomic.take)
-    update = _call(AsyncAtomic.update)
-    delete = _call(AsyncAtomic.delete)
-    put_if = _call(AsyncAtomic.put_if)
-    compare_and_set = _call(AsyncAtomic.compare_and_set)
-    compare_and_delete = _call(AsyncAtomic.compare_and_delete)
-    increment = _call(AsyncAtomic.increment)
-    patch = _call(AsyncAtomic.patch)
-    lock = _enter(AsyncAtomic.lock)
-    holder = _call(AsyncAtomic.holder)
-    watch_holder = _iterate(AsyncAtomic.watch_holder)
+
+    @_replaced_by(_call(AsyncAtomic[V].put))
+    def put(self) -> None: ...
+    @_replaced_by(_call(AsyncAtomic[V].take))
+    def take(self) -> None: ...
+    @_replaced_by(_call(AsyncAtomic[V].update))
+    def update(self) -> None: ...
+    @_replaced_by(_call(AsyncAtomic[V].delete))
+    def delete(self) -> None: ...
+    @_replaced_by(_call(AsyncAtomic[V].put_if))
+    def put_if(self) -> None: ...
+    @_replaced_by(_call(AsyncAtomic[V].compare_and_set))
+    def compare_and_set(self) -> None: ...
+    @_replaced_by(_call(AsyncAtomic[V].compare_and_delete))
+    def compare_and_delete(self) -> None: ...
+    @_replaced_by(_call(AsyncAtomic[V].increment))
+    def increment(self) -> None: ...
+    @_replaced_by(_call(AsyncAtomic[V].patch))
+    def patch(self) -> None: ...
+    @_replaced_by(_enter(AsyncAtomic[V].lock))
+    def lock(self) -> None: ...
+    @_replaced_by(_call(AsyncAtomic[V].holder))
+    def holder(self) -> None: ...
+    @_replaced_by(_iterate(AsyncAtomic[V].watch_holder))
+    def watch_holder(self) -> None: ...
 
 
 class Transaction(Steps):
