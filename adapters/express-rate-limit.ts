@@ -3,7 +3,7 @@ import type { ClientRateLimitInfo, Options, Store } from 'express-rate-limit';
 import { Counters } from './limiter/counters.ts';
 import { defaultPrefix, prefixesInUse, restartNumbering } from './limiter/prefixes.ts';
 import { nameOf } from './names.ts';
-import { checked, clientOf, type StoreOptions, ttlSecondsOf } from './options.ts';
+import { checked, clientOf, type StoreOptions, ttlSecondsOf, type WithWrapper } from './options.ts';
 
 export type RateLimitStoreOptions = StoreOptions & {
   /** Precedes each key. Limiters with the same prefix count together. By default, each has its own. */
@@ -39,6 +39,8 @@ export class CircletStore implements Store {
   /** A store without a prefix, a limit or hits of its own is a script's, which asks about the application's limiters. */
   #isOfScript: boolean;
 
+  constructor(options: WithWrapper<RateLimitStoreOptions>);
+  constructor(options: RateLimitStoreOptions);
   constructor(given: RateLimitStoreOptions) {
     const { prefix, ...options } = checked('CircletStore', given, ['prefix']);
     this.#client = clientOf(options);

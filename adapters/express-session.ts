@@ -2,7 +2,7 @@ import { callbackify } from 'node:util';
 import { type AtomicBucket, CircletError, type RawClient, UNCHANGED } from 'circlet/client';
 import session, { type SessionData } from 'express-session';
 import { nameOf } from './names.ts';
-import { checked, clientOf, codeOf, type StoreOptions, ttlSecondsOf } from './options.ts';
+import { checked, clientOf, codeOf, type StoreOptions, ttlSecondsOf, type WithWrapper } from './options.ts';
 import { leftMsOf, liveSessionOf, settingsOf, type StoredSession, storedOf } from './stored-session.ts';
 
 export type SessionStoreOptions = StoreOptions & {
@@ -23,6 +23,8 @@ export class CircletStore extends session.Store {
   /** The id and the cookie's settings with which each session object is known to have been stored. */
   readonly #storedAs = new WeakMap<object, { readonly id: string; readonly settings: string }>();
 
+  constructor(options: WithWrapper<SessionStoreOptions>);
+  constructor(options: SessionStoreOptions);
   constructor(given: SessionStoreOptions) {
     super();
     const { ttlSeconds = 86_400, ...options } = checked('CircletStore', given, ['ttlSeconds']);

@@ -1,5 +1,5 @@
 import { Items } from './cache/items.ts';
-import { checked, clientOf, type StoreOptions, ttlSecondsOf } from './options.ts';
+import { checked, clientOf, type StoreOptions, ttlSecondsOf, type WithWrapper } from './options.ts';
 import { warn } from './warn.ts';
 
 type KeyvEntry = { key: string; value: string; ttl?: number };
@@ -20,6 +20,8 @@ export class KeyvCirclet {
   readonly #namespaces = new Set<string | undefined>();
   #namespace: string | undefined;
 
+  constructor(options: WithWrapper<StoreOptions>);
+  constructor(options: StoreOptions);
   constructor(options: StoreOptions) {
     this.#items = new Items(clientOf(checked('KeyvCirclet', options)), options.bucket ?? 'keyv');
   }

@@ -7,6 +7,13 @@ export type StoreOptions = ({ readonly client: Circlet } | ConnectOptions) & {
   readonly bucket?: string | undefined;
 };
 
+/** Also takes a wrapper of a client that lacks transactions, which no store needs. */
+export type WithWrapper<O> =
+  | O
+  | (Omit<Extract<O, { readonly client: Circlet }>, 'client'> & {
+      readonly client: Pick<Circlet, 'atomic' | 'bucket' | 'close' | 'raw'>;
+    });
+
 /** Returns the options if a store can use them all. `own` names those that only this store has. */
 export function checked<O extends StoreOptions>(
   store: string,

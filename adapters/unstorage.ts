@@ -2,7 +2,7 @@ import type { Bucket } from 'circlet/client';
 import type { Driver, TransactionOptions } from 'unstorage';
 import { Items, type NewItem } from './cache/items.ts';
 import { Watcher } from './cache/watcher.ts';
-import { checked, clientOf, type StoreOptions, ttlSecondsOf } from './options.ts';
+import { checked, clientOf, type StoreOptions, ttlSecondsOf, type WithWrapper } from './options.ts';
 
 export type DriverOptions = StoreOptions & {
   /** The lifetime in seconds of items that are set without a `ttl`. */
@@ -14,13 +14,15 @@ export type DriverOptions = StoreOptions & {
 };
 
 /** A driver for unstorage: `createStorage({ driver: circletDriver({ url }) })`. */
-export function circletDriver(driverOptions: DriverOptions): Driver<never, Bucket<string>> {
+export function circletDriver(options: WithWrapper<DriverOptions>): Driver<never, Bucket<string>>;
+export function circletDriver(options: DriverOptions): Driver<never, Bucket<string>>;
+export function circletDriver(driverOptions: WithWrapper<DriverOptions>): Driver<never, Bucket<string>> {
   const {
     ttl: defaultTtl,
     base,
     driver: _driver,
     ...options
-  } = checked('circletDriver', driverOptions, ['ttl', 'base', 'driver']);
+  } = checked('circletDriver', driverOptions as DriverOptions, ['ttl', 'base', 'driver']);
   const client = clientOf(options);
   const bucket = options.bucket ?? 'unstorage';
   const root = base ? `${base.replace(/:$/, '')}:` : '';

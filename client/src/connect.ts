@@ -82,6 +82,9 @@ export interface Circlet extends Transactions {
  * Creates a client. It opens connections when it needs them, and only watches and mirrors keep a process alive.
  * Without `url`, it reads `CIRCLET_URL`, and `CIRCLET_TOKEN_FILE` or `CIRCLET_TOKEN`.
  */
+export function connect(options?: Partial<ConnectOptions>): Circlet;
+/** Takes one argument at most. With this form, `Parameters<typeof connect>[0]` is never undefined. */
+export function connect(...options: Partial<ConnectOptions>[]): Circlet;
 export function connect(options: Partial<ConnectOptions> = {}): Circlet {
   // `url: undefined` is a setting that is missing by mistake, and the environment's token is not for another URL.
   const usesEnvironment = isRecord(options) && !('url' in options);

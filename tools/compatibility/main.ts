@@ -6,6 +6,7 @@ import { LAST_RELEASE, RELEASE } from '@circlet/shared/testing/releases.ts';
 import { SEARCH_PATH } from '../scripts/ensure-programs.ts';
 import { runLabelled } from '../scripts/run-labelled.ts';
 import { EXCEPTIONS } from './exceptions.ts';
+import { PROGRAMS, programsWork } from './programs.ts';
 import { Release, ROOT } from './release.ts';
 
 /** Checks that released programs keep working; docs/internals/testing.md says how. Usage: `[--only RUN] [--release COMMIT] [PATH...]`. */
@@ -18,6 +19,7 @@ const since = (first: string) =>
   COMMITS.slice(COMMITS.indexOf(first), COMMITS.indexOf(LAST_RELEASE) + 1).toReversed();
 const RUNS = [
   ...since(RELEASE.format8).map((commit) => ({ run: 'types' as const, commit })),
+  ...Object.keys(PROGRAMS).map((commit) => ({ run: 'programs' as const, commit })),
   ...since(RELEASE.v020).flatMap((commit) =>
     (['clients', 'servers'] as const).map((run) => ({ run, commit })),
   ),
@@ -48,6 +50,7 @@ async function passes(run: 'clients' | 'servers', commit: string): Promise<boole
   }
   const excepted = (EXCEPTIONS[commit] ?? []).filter(({ runs }) => runs.includes(run));
   for (const { title, why } of excepted) say(`${label}left out: ${title}\n  ${why}`);
+  for (const { title } of excepted) if (title.startsWith('test_')) release.leaveOutPythonTest(title);
   const titles = [LINT, ...excepted.map(({ title }) => title.replaceAll(/\W/g, '\\$&'))];
   // A released test that depends on timing cannot be mended, so it gets a second try.
   const vitest = ['vitest', 'run', '--retry=1', `--testNamePattern=^(?!.*(${titles.join('|')}))`, ...tests];
@@ -94,7 +97,10 @@ if (chosen.length === 0)
   );
 const failed: string[] = [];
 for (const { run, commit } of chosen) {
-  const hasPassed = run === 'types' ? compiles(commit) : await passes(run, commit);
+  const hasPassed =
+    run === 'types'
+      ? compiles(commit)
+      : await (run === 'programs' ? programsWork(commit) : passes(run, commit));
   if (!hasPassed) failed.push(`${run} ${commit}`);
 }
 if (failed.length > 0) {

@@ -52,7 +52,11 @@ function rulesFor({ url, goModule, imagePrefix }: Addresses): readonly Rule[] {
   const subPackage = new RegExp(String.raw`(?<=['"\x60])${old}(?=/(?:internal|circlettest)\b)`, 'g');
   return [
     { files: /^clients\/go\/go\.mod$/, edit: (text) => text.replace(/^module \S+/m, `module ${goModule}`) },
-    { files: /(\.go|(?<!CHANGELOG)\.md)$/, edit: (text) => text.replaceAll(imported, goModule) },
+    // The programs of earlier releases keep the old path.
+    {
+      files: /^(?!tools\/compatibility\/).*(\.go|(?<!CHANGELOG)\.md)$/,
+      edit: (text) => text.replaceAll(imported, goModule),
+    },
     {
       files: /^(clients|docs|examples)\/.*\.(ts|md)$/,
       edit: (text) => text.replaceAll(inCommand, goModule).replaceAll(subPackage, goModule),

@@ -36,6 +36,10 @@ export interface Version {
 /** The version that a key must have. If both fields are there, the ETag decides. */
 export type ExpectedVersion = Pick<Version, 'etag'> | Pick<Version, 'revision'>;
 
+/** An `ExpectedVersion` whose `etag` a wrapper can read, with or without testing for it first. */
+// oxlint-disable-next-line typescript/no-explicit-any -- any other type of an optional field includes undefined
+type Expected = Pick<Version, 'etag'> | (Pick<Version, 'revision'> & { readonly etag?: any });
+
 export interface Entry<T> extends Version, ValueEntry<T> {}
 
 export interface Patched extends Version, Expiry {
@@ -129,7 +133,7 @@ export interface AtomicBucket<T> {
    */
   compareAndSet(
     key: string,
-    expected: ExpectedVersion | undefined,
+    expected: Expected | undefined,
     value: T,
     options?: AtomicWriteOptions,
   ): Promise<Version | undefined>;
@@ -168,7 +172,7 @@ export interface AtomicBucket<T> {
   /** Deletes the key and returns its value, or undefined if it has none. Of several clients, one gets the value. */
   take(key: string, options?: Omit<UpdateOptions, keyof TtlOptions>): Promise<T | undefined>;
   /** Deletes the key if it still has the expected version, and returns whether it did. */
-  compareAndDelete(key: string, expected: ExpectedVersion, options?: AtomicDeleteOptions): Promise<boolean>;
+  compareAndDelete(key: string, expected: Expected, options?: AtomicDeleteOptions): Promise<boolean>;
   /** The live keys, in the order of their UTF-8 bytes. This is not a snapshot. */
   keys(options?: ListOptions): AsyncGenerator<string, void, undefined>;
   /** Like `keys`, with the values, which come in the same responses. */
@@ -180,7 +184,7 @@ export interface AtomicBucket<T> {
   watch(options?: WatchOptions): AsyncGenerator<KeyChange<T, Entry<T>>, void, undefined>;
   /** A local map of the keys that follows their changes. It resolves once it has all of them. */
   mirror(options?: MirrorOptions<T, Entry<T>>): Promise<Mirror<T>>;
-  /** The values of the keys that exist, with a request for each. This is not a snapshot. Throws a BatchError if any key fails. */
+  /** The values of the keys that exist, read in batches. This is not a snapshot. Throws a BatchError if any key fails. */
   getMany(keys: Iterable<string>, options?: RequestOptions): Promise<Map<string, T>>;
   /** A request for each key, not a transaction. Throws a BatchError if any key fails. */
   setMany(entries: Iterable<EntryToSet<T>>, options?: RequestOptions & TtlOptions): Promise<void>;
