@@ -1,3 +1,4 @@
+import { assert } from '../assert.ts';
 import {
   changeOf,
   meetsCondition,
@@ -30,11 +31,24 @@ export interface StepOccasion extends Occasion {
  *    another key     no intent --prepare--> intent --apply or drop--> no intent
  */
 export function runStep(value: RegisterValue, request: Propose, occasion: StepOccasion): OperationResult {
+  const result = resultOfStep(value, request, occasion);
+  if (value.intent !== undefined && request.step?.kind !== 'apply') {
+    const { content, revision, intent = value.intent } = result.value;
+    assert(content === value.content, 'only an apply changes the content under an intent');
+    assert(revision === value.revision, 'only an apply changes the revision under an intent');
+    assert(intent.mark === value.intent.mark, 'no intent replaces another');
+  }
+  return result;
+}
+
+function resultOfStep(value: RegisterValue, request: Propose, occasion: StepOccasion): OperationResult {
   const { step } = request;
   if (step === undefined) return meetIntent(value, request, occasion);
   if (step.kind === 'prepare') return prepare(value, request, step, occasion);
   if (step.kind === 'commit') return commit(value, request, step, occasion);
   if (step.kind === 'abort') return abort(value, request, step, occasion);
+  // A delayed apply or drop may find the intent of a later transaction. It would apply one that has not committed, or drop
+  // a part of one that has (rule 49).
   if (value.intent?.mark !== step.mark) return { verdict: 'gone', value };
   return {
     verdict: 'settled',
@@ -42,8 +56,12 @@ export function runStep(value: RegisterValue, request: Propose, occasion: StepOc
   };
 }
 
-/** Nothing else changes a key that has an intent, not even expiry (rule 50). */
+/**
+ * Nothing else changes a key that has an intent, not even expiry (rule 50). The commit does not visit this key again, so a
+ * lock that the transaction has checked could otherwise pass to another owner before the commit.
+ */
 function meetIntent(value: RegisterValue, request: Propose, occasion: Occasion): OperationResult {
+  assert(value.intent !== undefined, 'an operation on a free key is no step');
   if (request.action === 'get') return { verdict: 'read', value, detail: ageOfIntent(value) };
   return fromReceipt(value, request, occasion) ?? blocked(value);
 }
@@ -71,6 +89,8 @@ function prepare(
   if (change !== undefined && 'verdict' in change) return refuse(change.verdict, change.detail);
   if (occasion.isOutOfTurn) return blocked(value);
 
+  // Every run of a prepare gets a new mark, because a delayed one can run again after its transaction has ended. With its
+  // old mark it would be applied twice, or revive an aborted transaction for a late commit (rule 48).
   const mark = occasion.tag;
   const intent: Intent = {
     mark,
@@ -101,10 +121,12 @@ function commit(
   step: StepOf<'commit'>,
   occasion: Occasion,
 ): OperationResult {
-  // This commit may have run before, and someone may have applied it since.
+  // This commit may have run before, and someone may have applied it since. Its coordinator would take the missing intent
+  // for an abort.
   const earlier = fromReceipt(value, request, occasion);
   if (earlier !== undefined) return earlier;
   const { intent } = value;
+  // A request that this transaction blocked has aborted it, and dropped an intent. A commit now would apply only the rest.
   if (intent?.mark !== step.id) return { verdict: 'gone', value };
 
   const fields = { tag: step.id, revision: step.commit.revision, counter: step.counters[0] };
@@ -126,6 +148,7 @@ function abort(
   occasion: Occasion,
 ): OperationResult {
   if (value.intent?.mark !== step.id) return { verdict: 'gone', value };
+  // The client may have its response. Without this intent, whoever meets one of the others would find no commit and drop it.
   if (value.intent.commit !== undefined) return { verdict: 'committed', value };
   return { ...withRefusal(dropped(value), request, occasion, step.refusal), verdict: 'aborted' };
 }

@@ -23,3 +23,12 @@ export interface NamedTest {
 }
 
 export type Patch = Pick<Mutant, 'file' | 'from' | 'to'>;
+
+/** Switches off the assertion with this message. A mutant that it stopped would show nothing about the simulator's checks. */
+export function withoutAssertion(message: string): Patch {
+  return {
+    file: 'shared/src/assert.ts',
+    from: '!condition)',
+    to: `message !== ${JSON.stringify(message)} && !condition)`,
+  };
+}

@@ -14,7 +14,7 @@ import { TRANSACTION_MUTANTS } from './transaction-mutants.ts';
 import { ZONE_MUTANTS } from './zone-mutants.ts';
 import { LOCK_MUTANTS } from './lock-mutants.ts';
 import { REVISION_MUTANTS } from './revision-mutants.ts';
-import type { Mutant } from './mutant.ts';
+import { type Mutant, withoutAssertion } from './mutant.ts';
 
 const CONSENSUS = 'coordinator/src/core/atomic/consensus.ts';
 const PROPOSALS = 'coordinator/src/core/atomic/proposals.ts';
@@ -172,6 +172,7 @@ export const MUTANTS: readonly Mutant[] = [
     file: CONSENSUS,
     from: 'this.quorum = quorumFor(this.options.quorum, env.ring.topology.replicas);',
     to: '',
+    and: withoutAssertion('any two quorums of voters overlap'),
     killedBy: {
       file: REPLICAS_SCENARIOS,
       title: 'an atomic write that began under N=1 needs two votes once N is 3',
@@ -422,6 +423,7 @@ export const MUTANTS: readonly Mutant[] = [
     file: REPLICA,
     from: 'const serial = minter.serial + 1;',
     to: 'const serial = 1;',
+    and: ['a lead takes no actor serial back', 'actor serials only grow'].map(withoutAssertion),
   },
   {
     name: 'actor-outlives-its-life',
@@ -470,6 +472,7 @@ export const MUTANTS: readonly Mutant[] = [
     file: REPLICA,
     from: "if (before !== 'corrupt' && since === undefined) return undefined;",
     to: 'if (since === undefined) return undefined;',
+    and: withoutAssertion('a row that replaces a corrupt one is suspect'),
   },
   {
     name: 'reconnect-forgets-attempt',
@@ -497,6 +500,7 @@ export const MUTANTS: readonly Mutant[] = [
     file: REPLICA,
     from: 'const merged = merge(state, incoming, singleAttemptIds);',
     to: 'const merged = merge(incoming, incoming, singleAttemptIds);\n  void state;',
+    and: withoutAssertion('a merge forgets no actor'),
   },
   {
     name: 'merged-but-not-stored',
@@ -1498,6 +1502,7 @@ export const MUTANTS: readonly Mutant[] = [
     file: CONSENSUS,
     from: "if (kind !== 'met') return;",
     to: "if (kind !== 'met' && (votes.isForClaim || votes.proposed.verdict === 'applied')) return;",
+    and: withoutAssertion('a majority of the owners have voted'),
   },
   {
     name: 'no-rewrite',
@@ -1519,6 +1524,7 @@ export const MUTANTS: readonly Mutant[] = [
     file: ATOMIC_NODE,
     from: 'return this.replicas.isRefilling || isSuspect(row);',
     to: 'return false;',
+    and: withoutAssertion('a suspect row never leads'),
   },
   {
     name: 'any-epoch',

@@ -1,4 +1,4 @@
-import type { Mutant, NamedTest, Patch } from './mutant.ts';
+import { type Mutant, type NamedTest, type Patch, withoutAssertion } from './mutant.ts';
 
 const ATTEMPT = 'coordinator/src/core/transactions/attempt.ts';
 const SNAPSHOT = 'coordinator/src/core/transactions/snapshot.ts';
@@ -125,11 +125,15 @@ export const TRANSACTION_MUTANTS: readonly Mutant[] = [
     from: 'return fromReceipt(value, request, occasion) ?? blocked(value);',
     to: `const result = runOperation(value, request, occasion);
       return { ...result, value: { ...result.value, intent: value.intent } };`,
-    and: {
-      file: STEPS,
-      from: "} from '../atomic/operation.ts';",
-      to: "} from '../atomic/operation.ts';\nimport { runOperation } from '../atomic/operation.ts';",
-    },
+    and: [
+      {
+        file: STEPS,
+        from: "} from '../atomic/operation.ts';",
+        to: "} from '../atomic/operation.ts';\nimport { runOperation } from '../atomic/operation.ts';",
+      },
+      withoutAssertion('only an apply changes the content under an intent'),
+      withoutAssertion('only an apply changes the revision under an intent'),
+    ],
   },
   {
     name: 'expire-past-intent',
@@ -137,6 +141,7 @@ export const TRANSACTION_MUTANTS: readonly Mutant[] = [
     file: STEPS,
     from: "verdict: 'read', value,",
     to: "verdict: 'read', value: hasExpired(value, request.atMs) ? { ...value, content: undefined } : value,",
+    and: withoutAssertion('only an apply changes the content under an intent'),
     killedBy: scenario(
       'settling',
       'a transaction does not commit after a key that it has checked was seen to expire',

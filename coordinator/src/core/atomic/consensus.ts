@@ -105,6 +105,7 @@ export class ConsensusOperation implements Operation {
   begin(env: OperationEnv): void {
     this.preferences = env.preferences(vnodeOf(this.options.position, env.ring.vnodes));
     this.quorum = quorumFor(this.options.quorum, env.ring.topology.replicas);
+    assert(2 * this.quorum.w > env.ring.topology.replicas, 'any two quorums of voters overlap');
     this.wait.reset(env);
     if (this.phase === 'suspended') return;
     const isUntried = this.proposals.outcome === 'none' && !endsTransaction(this.options.command);
@@ -112,7 +113,10 @@ export class ConsensusOperation implements Operation {
     else this.propose(env);
   }
 
-  /** Votes count only within one epoch, because the owners and their disks may differ in the next. */
+  /**
+   * Votes count only within one epoch. If A votes, and the next epoch replaces its disk, B's vote would otherwise complete
+   * a majority for a value that only B has.
+   */
   restart(env: OperationEnv): void {
     if (this.isAnswered) {
       this.end(env);
@@ -139,13 +143,15 @@ export class ConsensusOperation implements Operation {
 
   /** Fails a blocked write. The failure says that it has no effect, which an unanswered proposal could contradict. */
   giveUp(env: OperationEnv, failure: Failure): void {
+    assert(this.phase === 'suspended', 'only a suspended operation gives up');
     if (this.outcome === 'none') this.fail(env, failure);
     else this.failForQuorum(env, 'timeout');
   }
 
   onReply(env: OperationEnv, node: string, requestId: number, reply: Reply): void {
     if (this.phase === 'over') return;
-    // Never count a reply after the deadline: the repair of a corrupt row relies on that bound (rule 13).
+    // A votes, finds its row corrupt, waits out every deadline, and repairs the row from B and C. If B's vote could still
+    // count after that, the client would be told of a value that A and C, a majority, both lack (rule 13).
     if (env.nowMs > this.options.deadlineMs) this.onTimer(env);
     else if (reply.kind === 'proposeReply' || reply.kind === 'stepReply')
       this.onProposeReply(env, node, requestId, reply);
@@ -231,6 +237,7 @@ export class ConsensusOperation implements Operation {
   ): void {
     if (this.phase === 'over') return;
     assert(this.phase === 'deciding', 'a suspended or answered operation proposes nothing');
+    assert(this.proposals.open === undefined, 'an operation waits for one lead at a time');
     const { quorum } = this;
     const { command, deadlineMs } = this.options;
     this.votes = undefined;
@@ -259,6 +266,7 @@ export class ConsensusOperation implements Operation {
       key: command.key,
       command,
       atMs: clockFor(env.ring, command.atMs),
+      // An earlier proposal may still arrive when its condition holds. The lead must record a refusal, to refuse that too.
       isRetry: command.isRetry || (command.step === undefined && !this.proposals.isRefusalFinal),
       promised: promised?.bid,
       rival: this.rival,
@@ -340,6 +348,8 @@ export class ConsensusOperation implements Operation {
     const { isFirstToApply } = this.proposals;
     const hasEffect = verdict === 'applied' || verdict === 'repeated' || verdict === 'committed';
     if (this.proposals.settle(requestId, hasEffect) === undefined) return;
+    assert(this.phase === 'deciding', 'a suspended or answered operation has abandoned its proposals');
+    assert(this.votes === undefined, 'the replicas vote on one verdict at a time');
     if (verdict === 'applied') this.isReplay = false;
     else if (verdict === 'repeated') this.isReplay ||= isFirstToApply;
     this.proposals.abandonAll();
@@ -367,12 +377,14 @@ export class ConsensusOperation implements Operation {
   }
 
   private onOversize(requestId: number, bytes: number): void {
+    if (this.isAnswered) return;
     if (this.votes?.has(requestId) !== true && this.proposals.settle(requestId, false) === undefined) return;
     this.proposals.abandonAll();
     this.suspend({ kind: 'oversize', bytes });
   }
 
   private suspend(suspension: Suspension): void {
+    assert(this.phase === 'deciding', 'only an operation that is deciding is suspended');
     this.phase = 'suspended';
     this.votes = undefined;
     this.isPaused = false;
@@ -395,7 +407,8 @@ export class ConsensusOperation implements Operation {
   }
 
   private onVoteDenied(env: OperationEnv, votes: Votes, node: string, requestId: number): void {
-    if (node === votes.lead) {
+    // The lead has failed to merge a voter's state. With that vote, it would continue without a value that may be chosen.
+    if (node === votes.lead && !this.isAnswered) {
       this.replaceLead(env, node);
       return;
     }
@@ -423,12 +436,17 @@ export class ConsensusOperation implements Operation {
       const { kind } = votes.voters.verdict(this.quorum);
       if (kind === 'impossible' && this.waitForReplicas(env)) this.pause();
       else if (kind === 'impossible') this.failForQuorum(env, 'quorum_unavailable');
+      // Reads and refusals wait too. The lead A has X, while B has claimed the key with C's vote and written Y. By itself,
+      // A would return X, or refuse a write whose condition names Y (rule 27).
       if (kind !== 'met') return;
+      assert(votes.voters.ownersAcked >= this.quorum.w, 'a majority of the owners have voted');
+      assert(env.nowMs <= this.options.deadlineMs, 'no vote counts after the deadline');
       if (votes.isForClaim) {
         this.propose(env, { lead: votes.lead, bid: votes.proposed.bid });
         return;
       }
-      if (votes.proposed.verdict === 'blocked' && this.options.command.step === undefined) {
+      const { command } = this.options;
+      if (votes.proposed.verdict === 'blocked' && command.step === undefined && !isRead(command)) {
         this.suspend({ kind: 'blocked', reply: votes.proposed });
         return;
       }
@@ -440,6 +458,7 @@ export class ConsensusOperation implements Operation {
   // ---- completion ----
 
   private answer(env: OperationEnv, { lead, proposed }: Votes): void {
+    assert(proposed.verdict !== 'claimed', 'a claim is no result');
     const { knownLeads, position, report } = this.options;
     knownLeads.learn(prefixOf(position), env.ring.topology.epoch, lead, this.preferences.lead);
     if (!this.isFinal(proposed)) {
@@ -450,7 +469,10 @@ export class ConsensusOperation implements Operation {
     report({ kind: 'chosen', reply: proposed, isReplay: this.isReplay });
   }
 
-  /** A refusal tells the client that the operation has no effect, which another attempt must not contradict. */
+  /**
+   * A refusal tells the client that the operation has no effect. Suppose that a create is delayed on its way to A, and B
+   * refuses it because the key exists. After a delete, A would apply it, unless the refusal has left a receipt (rule 29).
+   */
   private isFinal({ verdict, receipt }: ProposeReply): boolean {
     if (verdict === 'read' || receipt.length > 0) return true;
     // Of a transaction's steps only the commit has an effect, and not once its intent is gone.

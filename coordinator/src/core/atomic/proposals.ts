@@ -1,3 +1,4 @@
+import { assert } from '@circlet/shared/assert.ts';
 import type { Outcome } from '../client.ts';
 
 /** One `propose` that has no reply yet. */
@@ -27,6 +28,7 @@ export class Proposals {
 
   /** The effect of the operation if it fails now. */
   get outcome(): Outcome {
+    assert(this.mayBeApplied || !this.wasAppliedLate, 'a proposal that was applied late counts as applied');
     return this.mayBeApplied || this.unanswered.length > 0 ? 'unknown' : 'none';
   }
 
@@ -55,6 +57,8 @@ export class Proposals {
     const [proposal] = this.unanswered.splice(i, 1);
     this.mayBeApplied ||= mayBeApplied;
     if (proposal?.status !== 'abandoned') return proposal;
+    // B has refused the operation. While the votes on that are cast, the slow lead A reports that it has applied it. A's
+    // ballot may be the higher one, so the refusal may not be the last word.
     this.wasAppliedLate ||= mayBeApplied;
     return undefined;
   }
@@ -74,6 +78,7 @@ export class Proposals {
 
   /** Proposals of earlier epochs have lower ballots than any to come, so they cannot undo a later refusal. */
   endEpoch(): void {
+    // A lead may have applied one whose reply is now ignored. The next lead could continue from that value.
     this.mayBeApplied ||= this.unanswered.length > 0;
     this.wasAppliedLate = false;
     this.unanswered = [];

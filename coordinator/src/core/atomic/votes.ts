@@ -1,3 +1,4 @@
+import { assert } from '@circlet/shared/assert.ts';
 import {
   leadsToWrite,
   type ProposeReply,
@@ -8,7 +9,7 @@ import type { PreferenceList } from '@circlet/shared/ring/preference-list.ts';
 import type { Command, Operation, OperationEnv } from '../rpc/operation.ts';
 import { Placement, type PlacementEnv, type Target } from '../write/placement.ts';
 
-/** Returns the write replicas that can take a vote now. Fallbacks never do. */
+/** Returns the write replicas that can take a vote now. Fallbacks never do: A and B could choose X while C and D choose Y. */
 export function votersOf(env: PlacementEnv, preferences: PreferenceList, freesSpace = false): Placement {
   const placement = new Placement();
   placement.preferences = preferences;
@@ -79,6 +80,9 @@ export class Votes {
 
   /** The lead's reply is its own vote: it committed the state with its ballot on top. */
   begin(env: OperationEnv): void {
+    assert(this.proposed.verdict !== 'redirected', 'a redirect has no state to vote on');
+    assert(this.requests.length === 0, 'a vote begins once');
+    // A transition replica must vote too, or it could lack a chosen value when reads switch to it (rule 10).
     for (const voter of this.voters.targets) voter.status = voter.node === this.lead ? 'acked' : 'open';
     this.sendToOpen(env);
   }
@@ -102,6 +106,8 @@ export class Votes {
   onGranted(env: OperationEnv, requestId: number, { state }: VoteReply): void {
     const voter = this.take(requestId);
     if (voter === undefined || voter.status === 'acked') return;
+    // A and C have chosen X, and B claims the key without it. If C's vote counted before B has merged C's state, B would
+    // continue from the value before X.
     voter.status = state.length === 0 ? 'acked' : 'open';
     if (state.length > 0) this.send(env, this.lead, voter, state, false);
   }
@@ -122,6 +128,8 @@ export class Votes {
   }
 
   private send(env: OperationEnv, node: string, voter: Target, state: Uint8Array, wantsState: boolean): void {
+    assert(!voter.isHint, 'a fallback never votes');
+    assert(voter.status === 'open', 'a request is for a vote that is still open');
     const { key, isStep, writesNothing } = this;
     const request = { kind: 'vote' as const, key, wantsState, state, isStep, writesNothing };
     this.requests.push({

@@ -206,6 +206,8 @@ export class Lock {
     if (this.key.kind === 'unknown') return;
     for (const request of this.ownerRequests) {
       const { action } = request;
+      // The client may have been granted the lock through another coordinator since this one last saw the key. On that
+      // view, it would be told that it has lost a lock that it holds.
       if (!this.hasLookedFor(request) || concerns(request, this.key)) continue;
       if (action.kind !== 'giveUp') this.respond(request, { kind: 'lost' });
       else if (!this.queue.isChanging(action.contender)) this.respond(request, { kind: 'ended' });
@@ -292,8 +294,11 @@ export class Lock {
    * overtakes. Returns undefined while it waits for the queue.
    */
   private handover(key: Held, sinceMs: number, release?: OwnerRequest): Operation | undefined {
+    const isAsked = release !== undefined && concerns(release, key);
+    assert(isAsked || key.kind === 'offered', 'only its owner ends an ownership');
     const { queue, waiters } = this;
-    // An older view that lacks the owner may show places that have been served since.
+    // An older view that lacks the owner may show places that have been served since. The lock would be offered to a
+    // contender that has had its turn and left, and stay unused for seconds.
     if (!queue.ensureView(queue.lists(key.contender) ? sinceMs - RECENT_MS : sinceMs)) return undefined;
     if (!queue.ensureView(this.outOfTurnUntilMs) || !this.clearForReserved(key, sinceMs)) return undefined;
     const [first] = queue.behind(key.contender);
@@ -311,6 +316,7 @@ export class Lock {
       return { action: offering(key, this.newHolder(next), seconds), serves, onWritten };
     // This waiter would rely on an offer for its whole lease, and block the lock for as long if it is dead.
     const yieldTo = (): void => {
+      assert(this.yielding === undefined, 'one release at a time waits for a turn to pass');
       if (release !== undefined) this.ownerRequests.delete(release);
       this.yielding = { to: next, untilMs: this.env.cycle.nowMs + TURN_MS, release };
     };
@@ -361,6 +367,10 @@ export class Lock {
     holder: string,
     release?: OwnerRequest,
   ): Operation {
+    assert(
+      over === (isHeld(this.key) ? this.key : undefined),
+      'a grant replaces the holder that was last seen',
+    );
     const { waiters } = this;
     const requests = waiters.of(contender);
     const { ttlSeconds: wholeSeconds, value: text } = must(requests[0], 'a grant has a request').action;
@@ -376,9 +386,13 @@ export class Lock {
     const ttlSeconds = isShort ? HANDOVER_SECONDS : wholeSeconds;
     const onWritten = ({ etag, revision }: AtomicWritten): void => {
       this.respond(release, { kind: 'ended' });
+      // A repeated request keeps the token. With a new one, the resource would fence off the owner's own earlier work.
       const token = isExtension ? over.token : `${revision}`;
       const present = requests.filter(({ id }) => waiters.find(id) !== undefined);
+      // Only a first grant to a single request can be taken back. Otherwise one that hangs up would release a lock that
+      // another request of its contender has already returned.
       const undo = isFirst && waiters.of(contender).length <= 1 ? etag : undefined;
+      // The lease ran out while the write was under way, so another contender may already own the lock.
       const isLate = this.env.cycle.nowMs - beganMs >= ttlSeconds * 1_000;
       for (const waiter of present)
         waiters.end(
@@ -405,6 +419,7 @@ export class Lock {
     ttlSeconds: number,
     sent: HolderValue | undefined,
   ): Operation {
+    assert(concerns(request, key), 'only its owner renews a lease');
     const { holder, token } = key;
     const value = laterValue(key.value, sent);
     const beganMs = this.env.cycle.nowMs;
@@ -426,9 +441,11 @@ export class Lock {
     assert(this.running === undefined, 'a lock runs one operation on its key at a time');
     const { cycle } = this.env;
     const { action, serves } = operation;
+    // Two coordinators can both see a free key. Without the condition, both would grant the lock.
+    assert(action.kind === 'get' || action.condition !== undefined, 'every write of a lock is conditional');
     this.running = operation;
     this.begun++;
-    // A lease must not begin earlier than any of its requests is told.
+    // If the lease began earlier than a request is told, it would end while that client still counts on it.
     const atMs = Math.max(this.atMs, ...serves.map((request) => timeOf(request, cycle.nowMs)));
     const origin = serves[0]?.origin ?? 'internal';
     const request = { origin, key: this.name, action, atMs, timeoutMs: TIMEOUT_MS_DEFAULT };
@@ -509,6 +526,7 @@ export class Lock {
 function concerns({ action }: OwnerRequest, key: KeyPhase): boolean {
   if (!isHeld(key)) return false;
   if (action.kind === 'giveUp') return action.contender === key.contender;
+  // A release that takes back an unheard grant names its ETag. A repeated request may have been granted the lock since.
   const isSameGrant = action.kind === 'renew' || (action.etag ?? key.etag) === key.etag;
   return action.holder === key.holder && isSameGrant;
 }
@@ -518,5 +536,6 @@ function granted(
   beganMs: number,
   grant: Omit<Grant, 'kind' | 'waitedMs'>,
 ): Grant {
+  assert(beganMs >= request.arrivedMs, 'a request is granted only by a write that began after it arrived');
   return { kind: 'granted', ...grant, waitedMs: Math.floor(beganMs - request.arrivedMs) };
 }

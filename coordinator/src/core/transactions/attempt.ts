@@ -1,6 +1,7 @@
-import { must } from '@circlet/shared/assert.ts';
+import { assert, must } from '@circlet/shared/assert.ts';
 import type { RegisterValue } from '@circlet/shared/atomic/register.ts';
 import { type Revision, revisionNumber } from '@circlet/shared/atomic/revision.ts';
+import { DecodeError } from '@circlet/shared/codec/bytes.ts';
 import type {
   OperationRefusal,
   TransactionStep,
@@ -68,9 +69,11 @@ export class Attempt {
   *decide(): Flow<AttemptResult> {
     const { primary } = this;
     const { operations } = this.options;
+    // If another key were first, a request that it blocks would find no id on the primary and drop the intent. The
+    // transaction could still commit, without that key.
     const first = yield* this.prepare(primary, undefined);
     if (first.reply.verdict === 'blocked') return 'blocked';
-    if (first.reply.verdict !== 'prepared') return resultAtPrimary(first, operations, undefined);
+    if (first.reply.verdict !== 'prepared') return this.resultOf(first, undefined);
 
     const others = [...operations.keys()].filter((i) => i !== primary);
     const rest = yield* this.env.scheduler.all(others.map((i) => this.prepare(i, this.id)));
@@ -109,6 +112,8 @@ export class Attempt {
   }
 
   private *prepare(index: number, id: string | undefined): Flow<Voted> {
+    assert(this.decision === 'open', 'an attempt prepares nothing after its decision');
+    assert((id === undefined) === (index === this.primary), "every intent but the primary's is given the id");
     const { operations, leaseMs, trace, turn } = this.options;
     const { key, action } = this.operationAt(index);
     const toCommit = index === this.primary ? operations : [];
@@ -125,6 +130,8 @@ export class Attempt {
     };
     const result = yield* this.run(index, step, { action, turn });
     const { reply, value } = result;
+    if (reply.verdict === 'prepared' && index === this.primary)
+      this.env.keys.registers.unlessDamaged('none', () => requireIntent(value));
     if (reply.verdict === 'prepared') this.values[index] = value;
     if (reply.verdict === 'blocked')
       this.obstacles.push({ operation: index, key, intent: value.intent, ageMs: reply.detail });
@@ -132,6 +139,8 @@ export class Attempt {
   }
 
   private *commit(): Flow<AttemptResult> {
+    assert(this.decision === 'open', 'an attempt sends one commit or one abort');
+    assert(this.obstacles.length === 0, 'an attempt that was blocked does not commit');
     const { id, primary } = this;
     const writes = this.values.flatMap(({ intent }) => intent?.write ?? []);
     const commit = {
@@ -139,10 +148,11 @@ export class Attempt {
       others: this.heldBesidesPrimary,
     };
     const counters = writes.flatMap(({ counter }) => counter ?? []);
+    // From here on the commit may be chosen, so `cleanUp` must not drop the intents, even if this step fails.
     this.decision = 'unknown';
     const result = yield* this.run(primary, { kind: 'commit', id, commit, counters });
     if (result.reply.verdict === 'committed') this.decision = commit;
-    if (result.reply.verdict !== 'gone') return resultAtPrimary(result, this.options.operations, id);
+    if (result.reply.verdict !== 'gone') return this.resultOf(result, id);
     this.decision = 'aborted';
     return 'aborted';
   }
@@ -153,12 +163,16 @@ export class Attempt {
    * has committed meanwhile and caused it (rule 53).
    */
   private *abort(refusal: OperationRefusal | undefined): Flow<AttemptResult> {
+    assert(this.decision === 'open', 'an attempt that has sent a commit does not abort');
+    assert(refusal !== undefined || this.isOnlyChecks, 'a transaction that writes succeeds only by a commit');
     const result = yield* this.run(this.primary, {
       kind: 'abort',
       id: this.id,
       refusal: this.isOnlyChecks ? undefined : refusal,
     });
     this.decision = 'aborted';
+    // A retry has lost its intent on the primary, and the delayed first try has committed. The retry's condition then fails
+    // on the transaction's own write, and the client would be told that nothing was applied.
     if (result.reply.verdict !== 'aborted') return 'aborted';
     return refusal === undefined ? checksHold(this.options.operations) : refused(refusal, result);
   }
@@ -171,6 +185,11 @@ export class Attempt {
     if (!(voted instanceof Failed)) return voted;
     // Whatever became of any other step, the transaction has no effect.
     throw new FailedAt(step.kind === 'commit' ? voted.failure : unsent(voted.failure), operation);
+  }
+
+  private resultOf(atPrimary: Voted, id: string | undefined): TransactionResult {
+    const { registers } = this.env.keys;
+    return registers.unlessDamaged('unknown', () => resultAtPrimary(atPrimary, this.options.operations, id));
   }
 
   private get id(): string {
@@ -194,6 +213,10 @@ export class Attempt {
   private operationAt(index: number): TransactionOperation {
     return must(this.options.operations[index], 'a step belongs to an operation');
   }
+}
+
+function requireIntent({ intent }: RegisterValue): void {
+  if (intent === undefined) throw new DecodeError('a prepared key without an intent');
 }
 
 function higher(a: Revision, b: Revision): Revision {

@@ -1,3 +1,4 @@
+import { assert } from '@circlet/shared/assert.ts';
 import { type Bid, bidderOf, compareBids, higherBid } from '@circlet/shared/atomic/ballot.ts';
 import { type Occasion, type OperationResult, runOperation } from '@circlet/shared/atomic/operation.ts';
 import { encodeReceipt, WRITER_BYTES } from '@circlet/shared/atomic/receipts.ts';
@@ -62,6 +63,7 @@ export interface ProposeResult extends Omit<ProposeReply, 'id'> {
  *     otherwise                                                    claim the key, one round higher
  */
 export function propose(row: Row | undefined, request: Propose, setting: LeadSetting): ProposeResult {
+  assert(row?.suspectSince === undefined, 'a suspect row never leads');
   const { minter, generation } = setting;
   const term = { generation, epoch: minter.epoch };
   const state = row === undefined ? emptyState : stateOf(row);
@@ -69,12 +71,14 @@ export function propose(row: Row | undefined, request: Propose, setting: LeadSet
   const { dot, serial } = mint(row, state, emptyHistory, minter);
   const input = { row, state, register, term, dot, serial, request, setting };
   const { top } = register;
+  // A ballot of an earlier epoch makes nobody the lead. Its majority may have been of owners that have since been replaced.
   const stored = top?.isOfThisGeneration === true && top.epoch === term.epoch ? top : undefined;
   const highest = higherBid(stored, request.rival);
   // `mint` continues an actor only in the boot and the row that began it, so a lead that may have forgotten
   // one of its values no longer recognises the ballot.
   if (stored !== undefined && stored === highest && stored.actor === dot.actor) {
     const isPromised = request.promised !== undefined && compareBids(request.promised, stored) === 0;
+    // Until a majority has granted the claim, this row may lack a value that the other owners have chosen.
     if (!stored.isClaim || isPromised) return operate(input, stored.round);
     return withoutOperation('claimed', stored, encodeState(withoutLosers(state, register)), minter.serial);
   }
@@ -98,6 +102,7 @@ interface LeadInput {
 
 function claim(input: LeadInput, round: number): ProposeResult {
   const { register, term, dot, serial } = input;
+  // The claim keeps the top value. Its history covers that value, so the voters would otherwise drop their copies too.
   const row = rowWith(input, writeIdOf(input), encodeClaim(term, round), register.topValue?.sibling);
   return { ...withoutOperation('claimed', { round, actor: dot.actor }, row.state, serial), row };
 }
@@ -108,6 +113,8 @@ function claim(input: LeadInput, round: number): ProposeResult {
  */
 function operate(input: LeadInput, round: number): ProposeResult {
   const { state, register, term, request, setting } = input;
+  assert(register.top?.actor === input.dot.actor, 'a lead runs an operation only under its own ballot');
+  assert(register.top.round === round, 'a lead keeps the round that it has claimed');
   const writeId = writeIdOf(input);
   const current = currentValue(register, setting.minter);
   const { verdict, value, receipt, detail } = run(current, input, {
@@ -117,11 +124,13 @@ function operate(input: LeadInput, round: number): ProposeResult {
     writer:
       request.writer ?? idOf(setting.minter.digestKey, setting.coordinatorBoot, request.lane, WRITER_BYTES),
   });
-  // A new lead rewrites the value under its own ballot, even for a read. Otherwise a value that is on one
-  // other replica, under a ballot in between, could still replace what the read has shown.
+  // A new lead rewrites the value under its own ballot, even for a read. Failed writes have left X on A alone, and Y, with
+  // a higher ballot, on B alone. C claims the key with A's vote and returns X. Without the rewrite, the next lead would
+  // continue from Y, although nobody has written in between (rule 26).
   const isNewLead = hasPendingClaim(register);
   const hasLosers = !hasPendingClaim(register) && state.siblings.length > 1;
   const isWritten = value !== current || isNewLead || hasLosers;
+  assert(isWritten || verdict !== 'applied', 'an operation that is applied is written');
   const row = isWritten ? rowWith(input, writeId, encodeValue(term, round, value), undefined) : undefined;
   return {
     verdict,
@@ -148,6 +157,7 @@ function currentValue(register: Register, { node, boot, monoMs }: Minter): Regis
   const { revision, tag, clockMs, leadMs: writtenMs, receipts, content, intent } = valueOf(register);
   const leadMs = Math.max(0, Math.floor(monoMs));
   const isOfThisBoot = register.topValue !== undefined && isActorOf(register.topValue.actor, node, boot);
+  // Another boot's monotonic time means nothing here. A leap would drop receipts early, and a retry would count twice.
   const elapsedMs = isOfThisBoot ? Math.max(0, leadMs - writtenMs) : 0;
   return { revision, tag, clockMs: clockMs + elapsedMs, leadMs, receipts, content, intent };
 }

@@ -1,4 +1,4 @@
-import { must } from '@circlet/shared/assert.ts';
+import { assert, must } from '@circlet/shared/assert.ts';
 import { compareBallots } from '@circlet/shared/atomic/ballot.ts';
 import { isAtomicKey } from '@circlet/shared/atomic/key.ts';
 import { RECEIPT_MS } from '@circlet/shared/atomic/receipts.ts';
@@ -91,6 +91,8 @@ export class AtomicReplica {
     };
     const result = propose(isRow(before) ? before : undefined, message, setting);
     if (result.row !== undefined) {
+      assert(result.state === result.row.state, 'the replicas vote on the state that the lead has stored');
+      assert(result.serial >= replicas.serial, 'actor serials only grow');
       replicas.mutations++;
       replicas.serial = result.serial;
       replicas.write(cycle, 'rows', at, before, result.row);
@@ -127,12 +129,15 @@ export class AtomicReplica {
     replicas.mutations++;
     replicas.storeMerged(cycle, 'rows', at, before, result);
     const after = result.row ?? before;
-    if (!isRow(after) || this.mayHaveForgotten(after)) return voteReply(id, 'suspect');
+    assert(isRow(after), 'a voter holds what it has merged');
+    if (this.mayHaveForgotten(after)) return voteReply(id, 'suspect');
     if (after.state === encoded) return voteReply(id, 'granted');
 
     const merged = stateOf(after);
     const register = registerOf(merged, generation);
     const { top = proposed } = register;
+    // The lead A has committed X, while B has claimed the key with this node's vote and continues without X. A vote for X
+    // would acknowledge a write that B's next value erases.
     if (compareBallots(top, proposed) > 0) return { ...voteReply(id, 'outbid'), rival: top };
     // Once a value of this ballot is on top, the lead has already heard from a majority.
     if (!wantsState || !hasPendingClaim(register) || covers(state.history, merged.history))
@@ -143,7 +148,10 @@ export class AtomicReplica {
     return { ...voteReply(id, 'granted'), state: known };
   }
 
-  /** Whether this node may have lost a promise or a value of the key, and so may neither lead nor vote. */
+  /**
+   * Whether this node may have lost a promise or a value of the key, and so may neither lead nor vote. If A and B have
+   * chosen X, and A loses its disk, A and C would otherwise form a majority that lacks X (rule 27).
+   */
   private mayHaveForgotten(row: StoredRow): boolean {
     return this.replicas.isRefilling || isSuspect(row);
   }

@@ -1,3 +1,4 @@
+import { assert } from '@circlet/shared/assert.ts';
 import { decodedTtl, type PackedTtl } from '@circlet/shared/causality/ttl.ts';
 import { reusedKey, usedMarker, usedSequence } from '@circlet/shared/causality/used-ids.ts';
 import {
@@ -118,6 +119,8 @@ export function lead(before: StoredRow, request: Lead, minter: Minter, hinting: 
   const next = isExpired(sibling, expiryTime(written, hinting.wallMs))
     ? written
     : withoutExpired(written, hinting, singleAttempt);
+  assert(hasDot(next.history, dot), 'a lead remembers the dot that it has minted');
+  assert(serial >= minter.serial, 'a lead takes no actor serial back');
   const fields = stateFields(minter.digestKey, next, singleAttempt);
   const own = { actor: dot.actor, last: dot.counter };
   return {
@@ -277,6 +280,8 @@ function knownWrite(state: KeyState, request: Lead, serial: number): LeadResult 
   const marked = usedMarker(state, request.context);
   // `reconfirm` must not supersede an attempt at a replace that only another lead has stored.
   const isReplayed = marked === 'replayed' || (marked !== undefined && reconfirms.length > 0);
+  // A client has read this write and deleted it, and now a retry arrives. No history covers a new dot, so minting one
+  // would bring the value back. The coordinator replicates this state instead (rule 22).
   if (isAmong(state.supersededIds, writeId) || isReplayed) {
     const { writtenAtMs } = request;
     return { kind: 'led', outcome: 'closed', dots: [], writtenAtMs, serial, doubleDots: 0 };
@@ -299,6 +304,8 @@ export function mint(
   minter: Minter,
 ): { dot: Dot; serial: number } {
   const own = row?.own;
+  // A row that is put back from an older copy says 5, although 6 was issued. The replicas that have seen 6 replaced would
+  // drop the next write as superseded.
   const canContinue =
     row !== undefined &&
     own !== undefined &&
@@ -375,8 +382,11 @@ export function mergeInto(
     return { kind: 'overfull' };
   }
   const suspectSince = nextSuspectSince(before, othersReadMs, minter);
+  assert(before !== 'corrupt' || suspectSince !== undefined, 'a row that replaces a corrupt one is suspect');
+  // A suspect row stays even if it is empty. Without it, this owner would count towards "not found" for a value that it lost.
   if (isEmptyState(merged.state) && suspectSince === undefined) return { kind: 'vacant' };
   const kept = withoutExpired(merged.state, hinting, singleAttemptIds);
+  assert(kept.history.actors.length >= state.history.actors.length, 'a merge forgets no actor');
   const encoded = kept === part.state ? part.encoded : undefined;
   const fields = stateFields(minter.digestKey, kept, singleAttemptIds, encoded);
   const next = nextRow(row, fields, row?.own, suspectSince, minter, hinting);
@@ -467,8 +477,9 @@ function hintFields(
 ): Pick<Row, 'hintSlots' | 'covered' | 'hintedAtMs'> {
   if (hintSlots === 0) return NO_HINT_FIELDS;
   return {
+    // A write for A's slot is followed by one for B's. With only the last slot, the hint would be deleted before A has it.
     hintSlots: (row?.hintSlots ?? 0) | hintSlots,
-    // No target has acknowledged the new state yet.
+    // A target that has acknowledged the old state would otherwise never be sent this write.
     covered: [],
     hintedAtMs: row?.hintedAtMs || Math.max(0, Math.floor(wallMs)),
   };
