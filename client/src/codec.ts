@@ -1,6 +1,6 @@
 import { fromUtf8, isBytes, parseJson, toUtf8 } from './bytes.ts';
 import { invalidParameter, type KeyRef, type SchemaIssue, ValueError } from './errors.ts';
-import { StoredNumbers } from './json-numbers.ts';
+import { type Speller, spellerOf, StoredNumbers } from './json-numbers.ts';
 import { encodeJson, Unstorable } from './json.ts';
 
 /** The part of Standard Schema (standardschema.dev) that the client uses. Zod, Valibot and ArkType implement it. */
@@ -17,8 +17,8 @@ export type SchemaResult<T> =
 
 interface Format {
   readonly contentType: string;
-  /** Throws Unstorable. `sources` are the stored values from which this one was made. */
-  encode(value: unknown, sources: readonly Uint8Array[]): Uint8Array;
+  /** Throws Unstorable. */
+  encode(value: unknown, numbers: Speller): Uint8Array;
   /** Undefined when the bytes are not in this format. */
   decode(bytes: Uint8Array): unknown;
 }
@@ -26,8 +26,7 @@ interface Format {
 const FORMATS = {
   json: {
     contentType: 'application/json',
-    encode: (value, sources) =>
-      encodeJson(value, new StoredNumbers(sources.flatMap((each) => fromUtf8(each) ?? []))),
+    encode: encodeJson,
     decode: (bytes) => parseJson(fromUtf8(bytes)),
   },
   text: {
@@ -69,14 +68,15 @@ export class Codec<T> {
 
   /** `sources` are the stored values from which this one was made. Their numbers keep their digits. */
   encode(value: T, at: KeyRef, sources: readonly Uint8Array[] = []): Uint8Array {
+    const own = new StoredNumbers(sources);
+    return this.encodeWith(value, at, spellerOf({ own, all: [own] }));
+  }
+
+  encodeWith(value: T, at: KeyRef, numbers: Speller): Uint8Array {
     try {
-      return this.#format.encode(value, sources);
+      return this.#format.encode(value, numbers);
     } catch (error) {
-      if (!(error instanceof Unstorable)) throw error;
-      const { message, path } = error;
-      const where = path.length > 0 ? ' (error.issues has the path)' : '';
-      const text = `Cannot store the value in bucket ${JSON.stringify(at.bucket)}: ${message}${where}.`;
-      throw new ValueError(text, at, [{ message, path }]);
+      throw error instanceof Unstorable ? cannotStore(at, error) : error;
     }
   }
 
@@ -107,4 +107,10 @@ export class Codec<T> {
       result.issues,
     );
   }
+}
+
+export function cannotStore(at: KeyRef, { message, path }: Unstorable): ValueError {
+  const where = path.length > 0 ? ' (error.issues has the path)' : '';
+  const text = `Cannot store the value in bucket ${JSON.stringify(at.bucket)}: ${message}${where}.`;
+  return new ValueError(text, at, [{ message, path }]);
 }

@@ -1,44 +1,159 @@
+import { fromUtf8, parseJson } from './bytes.ts';
+
+export type Path = readonly (string | number)[];
+
+export interface Speller {
+  /**
+   * The text for a number in a new value, where `holder` is the object or array that it is in. Undefined if it stands
+   * for several stored numbers, which JavaScript cannot tell apart.
+   */
+  spell(number: number, path: Path, holder: object | undefined): string | undefined;
+}
+
+/** Where a read has found an object or array. */
+export interface Origin {
+  readonly source: StoredNumbers;
+  readonly place: string;
+}
+
+export interface Sources {
+  /** The value that the new one replaces. */
+  readonly own: StoredNumbers | undefined;
+  /** Every value from which the new one may have been made. */
+  readonly all: readonly StoredNumbers[];
+  readonly origins?: WeakMap<object, Origin>;
+}
+
 /**
- * The digits of the numbers in stored JSON. JavaScript reads each number as a double, so writing a value back
+ * Gives the numbers of one new value their stored digits. JavaScript reads each number as a double, so writing it back
  * would round a 64-bit id and turn `1.0` into `1`, also in fields that the application never looked at.
  *
- * An integer beyond 2^53 keeps its digits wherever it moves, since nothing else is likely to equal it. Any other
- * number keeps them while it stays in its field. Positions in arrays do not count, because elements shift.
+ * A number keeps its digits while it stays in its field, or in the object in which it was read. Positions in arrays do
+ * not count, because elements shift. A long number keeps them wherever it moves, since nothing else is likely to equal it.
  */
-export class StoredNumbers {
-  /** The spellings of each number, by `keyOf`. */
-  readonly #spellings = new Map<string, Set<string>>();
+export function spellerOf({ own, all, origins }: Sources): Speller {
+  let arePlain: boolean | undefined;
+  const uses = new Map<Spellings, number>();
+  const isUsedUp = (stored: Spellings): boolean => {
+    const count = (uses.get(stored) ?? 0) + 1;
+    uses.set(stored, count);
+    return count > stored.count;
+  };
+  return {
+    spell(number, path, holder) {
+      arePlain ??= all.every((source) => source.isPlain);
+      if (arePlain) return plainText(number);
+      const origin = holder && origins?.get(holder);
+      const home = origin?.source ?? own;
+      const inPlace = home?.at(number, origin ? placeOf(path.slice(-1), origin.place) : placeOf(path));
+      if (isId(number)) {
+        // If a list has more of an id than before, one of them may be another id from elsewhere.
+        const sources = home && inPlace && !isUsedUp(inPlace) ? [home] : all;
+        return choose(
+          number,
+          sources.flatMap((source) => source.anywhere(number)),
+        );
+      }
+      if (inPlace) return choose(number, [...inPlace.texts]);
+      const copied = all.flatMap((source) =>
+        isLong(number) ? source.anywhere(number) : source.copiesOf(number, path.at(-1), holder),
+      );
+      return choose(number, copied) ?? plainText(number);
+    },
+  };
+}
 
-  constructor(documents: readonly string[]) {
-    const numbers = documents.flatMap((json) => numbersOf(json));
-    if (numbers.every(({ text }) => isPlain(text))) return;
-    for (const { text, place } of numbers) this.#add(keyOf(Number(text), place), text);
+function choose(number: number, [first = plainText(number), ...others]: string[]): string | undefined {
+  if (others.some((other) => decimalOf(other) !== decimalOf(first))) return undefined;
+  // Of 1 and 1.0 in one array, a reader that expects an integer accepts only the first.
+  return others.find(isPlain) ?? first;
+}
+
+/** Stored numbers that JavaScript reads as the same. */
+interface Spellings {
+  readonly texts: Set<string>;
+  count: number;
+  /** The fields beside the first of them. */
+  readonly fields: readonly string[];
+}
+
+/** The digits of the numbers in a stored JSON value, or in the siblings of one. */
+export class StoredNumbers {
+  readonly #documents: readonly Uint8Array[];
+  #found: readonly Found[] | undefined;
+  #isPlain: boolean | undefined;
+  #index: Map<string, Spellings> | undefined;
+
+  /** It parses them only when a new value needs that. */
+  constructor(documents: readonly Uint8Array[]) {
+    this.#documents = documents;
+  }
+
+  /** JavaScript would write every number as it is stored. */
+  get isPlain(): boolean {
+    this.#isPlain ??= this.#numbers.every(({ text }) => isPlain(text));
+    return this.#isPlain;
+  }
+
+  at(number: number, place: string): Spellings | undefined {
+    return this.#find(number, `at ${place}`);
+  }
+
+  anywhere(number: number): string[] {
+    return [...(this.#find(number, 'anywhere')?.texts ?? [])];
   }
 
   /**
-   * The text for a number in a new value. Undefined if it stands for several stored numbers, which JavaScript
-   * cannot tell apart.
+   * The spellings in fields of the same name. An unrelated 1 must not become `1.0`, which a reader of integers
+   * refuses, so an integer counts only if `holder` also has the fields beside it, as after `{ ...order }`.
    */
-  spell(number: number, path: readonly (string | number)[]): string | undefined {
-    if (this.#spellings.size === 0) return plainText(number);
-    const place = path.map((step) => (typeof step === 'string' ? JSON.stringify(step) : '*')).join('');
-    const found = this.#spellings.get(keyOf(number, place)) ?? [];
-    const [first = plainText(number), ...others] = found;
-    if (others.some((other) => decimalOf(other) !== decimalOf(first))) return undefined;
-    // Of 1 and 1.0 in one array, a reader that expects an integer accepts only the first.
-    return others.find(isPlain) ?? first;
+  copiesOf(number: number, step: Path[number] | undefined, holder: object | undefined): string[] {
+    const found = this.#find(number, `named ${step === undefined ? '' : placeOf([step])}`);
+    if (found === undefined) return [];
+    const isCopy = holder && found.fields.length > 0 && found.fields.every((field) => field in holder);
+    return isCopy || !Number.isInteger(number) ? [...found.texts] : [];
   }
 
-  #add(key: string, text: string): void {
-    this.#spellings.set(key, (this.#spellings.get(key) ?? new Set<string>()).add(text));
+  get #numbers(): readonly Found[] {
+    this.#found ??= this.#documents
+      .map((bytes) => fromUtf8(bytes) ?? '')
+      .flatMap((text) => (parseJson(text) === undefined ? [] : numbersOf(text)));
+    return this.#found;
+  }
+
+  #find(number: number, where: string): Spellings | undefined {
+    this.#index ??= indexOf(this.#numbers);
+    return this.#index.get(`${plainText(number)} ${where}`);
   }
 }
 
+function indexOf(numbers: readonly Found[]): Map<string, Spellings> {
+  const index = new Map<string, Spellings>();
+  for (const { text, place, name, fields } of numbers) {
+    const number = Number(text);
+    for (const where of [`at ${place}`, isLong(number) ? 'anywhere' : `named ${name}`]) {
+      const key = `${plainText(number)} ${where}`;
+      const spellings = index.get(key) ?? { texts: new Set(), count: 0, fields };
+      spellings.texts.add(text);
+      spellings.count++;
+      index.set(key, spellings);
+    }
+  }
+  return index;
+}
+
+/** A place is the quoted names that lead to a number, with `*` for each array. */
+export function placeOf(path: Path, from = ''): string {
+  return from + path.map((step) => (typeof step === 'string' ? JSON.stringify(step) : '*')).join('');
+}
+
 /** `JSON.stringify` would write -0 as 0. */
-const plainText = (number: number): string => (Object.is(number, -0) ? '-0' : `${number}`);
+export const plainText = (number: number): string => (Object.is(number, -0) ? '-0' : `${number}`);
 const isPlain = (text: string): boolean => plainText(Number(text)) === text;
-const keyOf = (number: number, place: string): string =>
-  Math.abs(number) > Number.MAX_SAFE_INTEGER ? `${number}` : `${plainText(number)} ${place}`;
+const isId = (number: number): boolean => Math.abs(number) > Number.MAX_SAFE_INTEGER;
+/** An id, or a fraction with more digits than a double is sure to keep. */
+const isLong = (number: number): boolean =>
+  isId(number) || (!Number.isInteger(number) && Number(number.toPrecision(14)) !== number);
 
 /** One text for all spellings of a number: its significant digits and its exponent. */
 function decimalOf(text: string): string {
@@ -50,26 +165,42 @@ function decimalOf(text: string): string {
   return end === 0 ? '0' : `${digits.slice(0, end)}e${Number(exponent) + digits.length - fraction.length}`;
 }
 
-/** The numbers in valid JSON. A place is the quoted names that lead to the number, with `*` for each array. */
-function numbersOf(json: string): { readonly text: string; readonly place: string }[] {
+interface Found {
+  readonly text: string;
+  readonly place: string;
+  /** The last step of the place. */
+  readonly name: string;
+  /** The first fields of the object that it is in. */
+  readonly fields: readonly string[];
+}
+
+/** So many are enough to recognise a copy of an object. */
+const FIELDS_MAX = 16;
+
+/** The numbers in valid JSON. */
+function numbersOf(json: string): Found[] {
   const numbers = [];
-  const containers: string[] = [];
+  const containers: { readonly place: string; readonly fields: string[] }[] = [];
   const token = /-?\d[\d.eE+-]*|["{}[\]:]/g;
   let place = '';
   let lastString = '';
   for (let found = token.exec(json); found !== null; found = token.exec(json)) {
     const [text] = found;
+    const { place: outer, fields } = containers.at(-1) ?? { place: '', fields: [] };
     if (text === '"') {
       let end = found.index + 1;
       while (end < json.length && json[end] !== '"') end += json[end] === '\\' ? 2 : 1;
       lastString = json.slice(found.index, end + 1);
       token.lastIndex = end + 1;
-    } else if (text === ':') place = `${containers.at(-1)}${JSON.stringify(JSON.parse(lastString))}`;
-    else if (text === '}' || text === ']') place = containers.pop() ?? '';
+    } else if (text === ':') {
+      const field = JSON.parse(lastString) as string;
+      if (fields.length < FIELDS_MAX) fields.push(field);
+      place = outer + JSON.stringify(field);
+    } else if (text === '}' || text === ']') place = containers.pop()?.place ?? '';
     else if (text === '{' || text === '[') {
-      containers.push(place);
+      containers.push({ place, fields: [] });
       if (text === '[') place += '*';
-    } else numbers.push({ text, place });
+    } else numbers.push({ text, place, name: place.slice(outer.length), fields });
   }
   return numbers;
 }

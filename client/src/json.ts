@@ -1,5 +1,5 @@
 import { toUtf8 } from './bytes.ts';
-import { StoredNumbers } from './json-numbers.ts';
+import { plainText, type Speller } from './json-numbers.ts';
 
 /** Why a value has no bytes. The path stays out of the message, because field names can be user data. */
 export class Unstorable extends Error {
@@ -11,33 +11,33 @@ export class Unstorable extends Error {
   }
 }
 
-const NOTHING_STORED = new StoredNumbers([]);
+const NOTHING_STORED: Speller = { spell: plainText };
+
+export const ROUND_ALIKE =
+  "it holds numbers that differ only in digits that JavaScript cannot keep. Use format: 'text', or patch() on an atomic key";
 
 /**
  * Writes what `JSON.stringify` writes, but throws Unstorable where that would store something else than it was
- * given. `numbers` are those of the value that this one replaces.
+ * given. `numbers` knows the digits of the values from which this one was made.
  */
-export function encodeJson(root: unknown, numbers = NOTHING_STORED): Uint8Array {
+export function encodeJson(root: unknown, numbers: Speller = NOTHING_STORED): Uint8Array {
   const path: (string | number)[] = [];
   const ancestors = new Set<object>();
   const refuse = (what: string): Unstorable => new Unstorable(`JSON cannot represent ${what}`, path);
 
-  const encodeAt = (step: string | number, value: unknown): string => {
+  const encodeAt = (holder: object, step: string | number, value: unknown): string => {
     path.push(step);
-    const json = encode(value);
+    const json = encode(value, holder);
     path.pop();
     return json;
   };
 
-  const encodeNumber = (number: number): string => {
-    const text = numbers.spell(number, path);
+  const encodeNumber = (number: number, holder: object | undefined): string => {
+    const text = numbers.spell(number, path, holder);
     // A stored 1e400 is read as Infinity, and keeps its spelling.
     if (!Number.isFinite(number) && text === `${number}`) throw refuse(text);
     if (text !== undefined) return text;
-    throw new Unstorable(
-      "it holds numbers that differ only in digits that JavaScript cannot keep. Use format: 'text', or patch() on an atomic key",
-      path,
-    );
+    throw new Unstorable(ROUND_ALIKE, path);
   };
 
   const encodeObject = (object: object): string => {
@@ -56,20 +56,20 @@ export function encodeJson(root: unknown, numbers = NOTHING_STORED): Uint8Array 
       // A property that is left out reads as undefined again.
       for (const [name, value] of Object.entries(object))
         if (value !== undefined)
-          json += `${json === '' ? '' : ','}${JSON.stringify(name)}:${encodeAt(name, value)}`;
+          json += `${json === '' ? '' : ','}${JSON.stringify(name)}:${encodeAt(object, name, value)}`;
       return `{${json}}`;
     }
-    const elements = Array.from(object, (element, index) => encodeAt(index, element));
+    const elements = Array.from(object, (element, index) => encodeAt(object, index, element));
     if (Object.keys(object).length > object.length) throw refuse('an array with named properties');
     return `[${elements.join(',')}]`;
   };
 
-  const encode = (given: unknown): string => {
+  const encode = (given: unknown, holder?: object): string => {
     if (typeOf(given) === 'Date' && Number.isNaN((given as Date).getTime())) throw refuse('an invalid Date');
     const value = choosesItsJson(given) ? given.toJSON(`${path.at(-1) ?? ''}`) : given;
     if (value === null || typeof value === 'string' || typeof value === 'boolean')
       return JSON.stringify(value);
-    if (typeof value === 'number') return encodeNumber(value);
+    if (typeof value === 'number') return encodeNumber(value, holder);
     if (typeof value === 'bigint') throw refuse('a BigInt');
     if (value === undefined)
       throw refuse(typeof path.at(-1) === 'number' ? 'undefined or a hole in an array' : 'undefined');

@@ -50,6 +50,7 @@ type Client struct {
 	transport http.RoundTripper // An http.Client would follow redirects, and put keys into its errors.
 	gates     gates
 	room      waitingRoom
+	turns     turns
 	warnedIn  atomic.Int64 // The minute of the last warning.
 }
 

@@ -3,11 +3,9 @@ package circlet
 import (
 	"cmp"
 	"context"
+	"encoding/json"
 	"errors"
 	"fmt"
-	"maps"
-	"net/http"
-	"slices"
 )
 
 // Transaction changes up to 64 atomic keys at one moment, or none. [Atomic.In] adds its steps. It is for one goroutine.
@@ -47,7 +45,7 @@ func (a *Atomic[T]) bucketName() string { return a.name }
 
 // Transaction returns an empty transaction. It holds nothing in the cluster, so it needs no rollback.
 func (c *Client) Transaction() *Transaction {
-	return &Transaction{client: c, plan: plan{checks: map[keyName]check{}, writes: map[keyName]write{}}, reads: map[keyName]state{}}
+	return &Transaction{client: c, plan: plan{checks: map[keyName]check{}, writes: map[keyName]write{}, seen: map[keyName]bool{}}, reads: map[keyName]state{}}
 }
 
 // CheckLock requires that the lock is still held. Otherwise the commit fails with [ErrLockLost].
@@ -66,13 +64,14 @@ func (tx *Transaction) Commit(ctx context.Context, options ...Option) (Committed
 func (tx *Transaction) commit(ctx context.Context, all Option) (done Committed, err error) {
 	tx.ended = true
 	names := tx.plan.keys()
-	operations := make([]any, len(names))
-	for i, at := range names {
-		operations[i], err = tx.plan.operation(at)
-		tx.record(err)
-	}
 	if err = cmp.Or(tx.err, all.err); err != nil || len(names) == 0 {
 		return done, err
+	}
+	operations, bucketTTL := make([]any, len(names)), tx.client.bucketTTLs(ctx)
+	for i, at := range names {
+		if operations[i], err = tx.plan.operation(at, bucketTTL); err != nil {
+			return done, err
+		}
 	}
 	r := request{method: "POST", route: "transaction", onlyReads: len(tx.plan.written) == 0}.withJSON("operations", operations)
 	var in response
@@ -98,47 +97,27 @@ func (tx *Transaction) commit(ctx context.Context, all Option) (done Committed, 
 	return done, nil
 }
 
-// Transact calls work and commits its steps, provided that the keys that it has read are unchanged.
-// Otherwise it calls work again, until the deadline. If work returns an error, nothing is written.
-func (c *Client) Transact(ctx context.Context, work func(tx *Transaction) error) error {
-	ctx, cancel := bounded(ctx)
-	defer cancel()
-	for losses := 0; ; losses++ {
-		if isStale, err := c.Transaction().attempt(ctx, work); !isStale {
-			return err
+// bucketTTLs returns a function that reads the default TTL of each bucket once. It is "" if the bucket has none.
+func (c *Client) bucketTTLs(ctx context.Context) func(bucket string) (string, error) {
+	known := map[string]string{}
+	return func(bucket string) (string, error) {
+		if ttl, ok := known[bucket]; ok {
+			return ttl, nil
 		}
-		if !sleep(ctx, backoff(losses)/10) {
-			return &Error{Code: "contention", Detail: "Other clients kept changing the keys that the transaction had read.", Transient: true, cause: ctx.Err()}
+		var body struct {
+			Properties struct{ TTLSeconds json.Number }
 		}
+		in, err := c.call(ctx, request{method: "GET", route: "buckets", names: []string{bucket}})
+		if err == nil {
+			err = parse(in.body, &body)
+		}
+		if err != nil {
+			details(err).OutcomeUnknown = false
+			return "", err
+		}
+		known[bucket] = body.Properties.TTLSeconds.String()
+		return known[bucket], nil
 	}
-}
-
-// attempt reads keys one by one, so it can see half of another transaction. What work concludes therefore
-// counts only once a commit or a snapshot has found all those keys unchanged.
-func (tx *Transaction) attempt(ctx context.Context, work func(*Transaction) error) (isStale bool, err error) {
-	tx.isAttempt = true
-	if err = work(tx); err != nil || !tx.hasSteps {
-		if err = cmp.Or(err, tx.err); len(tx.reads) < 2 || details(tx.err).Transient {
-			return false, err
-		}
-	} else {
-		_, err = tx.commit(ctx, Option{})
-		var refused *TransactionError
-		if !errors.As(err, &refused) {
-			return false, err
-		}
-		if _, wasRead := tx.reads[keyName{refused.Bucket, refused.Key}]; wasRead && details(err).Status == http.StatusPreconditionFailed {
-			return true, nil
-		}
-	}
-	names := slices.Collect(maps.Keys(tx.reads))
-	states, readErr := tx.client.snapshot(ctx, names)
-	for i, now := range states {
-		if now.ETag != tx.reads[names[i]].ETag {
-			return true, nil
-		}
-	}
-	return false, cmp.Or(readErr, err)
 }
 
 func (tx *Transaction) step(err error) {

@@ -27,21 +27,61 @@ func (n keyName) validate() error {
 type check struct {
 	exists                    bool
 	etag, revision, lockToken string
-	labels                    fields // Of the value that the caller has read. A put keeps them.
+	labels                    fields // Of the value that the caller has read. A put keeps them, unless it follows a delete.
 }
 
 type write struct {
 	op, contentType string
 	body            []byte
 	operations      []json.RawMessage
-	options         Option
+	options         Option // Its TTL is that of the step that decides the expiry first.
+	fallback        string // The seconds that the key gets if that step leaves it without an expiry.
+	followsDelete   bool
+}
+
+func (w write) keepsExpiry() bool {
+	_, keeps := w.options.lifetime()
+	return keeps || w.op == "patch"
+}
+
+// lifetime returns the TTL with which one write does the same as all steps. exists is nil for a key without a check.
+// bucketTTL takes a request, which only a step without a TTL before one with a fallback needs.
+func (w write) lifetime(exists *bool, bucketTTL func() (string, error)) (seconds string, keeps bool, err error) {
+	seconds, keeps = w.options.lifetime()
+	if w.fallback == "" {
+		return seconds, keeps, nil
+	}
+	if w.keepsExpiry() && exists != nil && *exists {
+		return w.fallback, true, nil
+	}
+	if seconds == "" {
+		if seconds, err = bucketTTL(); err != nil {
+			return "", false, err
+		}
+	}
+	ifNew := cmp.Or(unlessZero(seconds), w.fallback)
+	switch {
+	case w.keepsExpiry() && ifNew == w.fallback:
+		return w.fallback, true, nil
+	case !w.keepsExpiry() || exists != nil:
+		return ifNew, false, nil
+	}
+	return "", false, invalid("The steps on one key give it one TTL if it is new, and another if it has no expiry. Give them the same TTL, or read or check the key in the transaction.")
+}
+
+func unlessZero(seconds string) string {
+	if seconds == "0" {
+		return ""
+	}
+	return seconds
 }
 
 // plan merges the steps of a transaction, because a request has only one operation for each key.
 type plan struct {
 	checks           map[keyName]check
 	writes           map[keyName]write
-	checked, written []keyName // In the caller's order.
+	seen             map[keyName]bool // The caller has read these keys, so a put keeps their labels, as Update does.
+	checked, written []keyName        // In the caller's order.
 }
 
 func (p *plan) check(at keyName, c check) error {
@@ -76,16 +116,27 @@ func (p *plan) checkFree(at keyName) error {
 	return contradiction(at, ErrPreconditionFailed)
 }
 
+// write leaves one write that does what the key's steps would do, one after another.
 func (p *plan) write(at keyName, w write) error {
 	earlier, ok := p.writes[at]
+	seconds, keeps := w.options.lifetime()
+	if keeps {
+		w.fallback = unlessZero(seconds)
+	}
 	switch {
 	case !ok:
 		p.written = append(p.written, at)
 	case (earlier.op == "patch") != (w.op == "patch"):
 		return invalid("A transaction cannot both patch or increment a key, and set or delete it. Set the final value instead.")
-	case w.op == "patch":
-		w.operations, w.options.ttl = append(earlier.operations, w.operations...), cmp.Or(earlier.options.ttl, w.options.ttl)
+	case earlier.op == "delete":
+		w.options.ttl, w.fallback = seconds, ""
+	case w.keepsExpiry():
+		w.options.ttl, w.fallback = earlier.options.ttl, cmp.Or(earlier.fallback, w.fallback)
 	}
+	if w.op == "put" && p.seen[at] {
+		w.options.contentType, w.options.meta = cmp.Or(w.options.contentType, earlier.options.contentType), cmp.Or(w.options.meta, earlier.options.meta)
+	}
+	w.operations, w.followsDelete = append(earlier.operations, w.operations...), earlier.followsDelete || earlier.op == "delete"
 	p.writes[at] = w
 	return w.options.err
 }
@@ -95,7 +146,10 @@ func (p *plan) keys() []keyName {
 	return slices.Concat(p.written, slices.DeleteFunc(slices.Clone(p.checked), func(at keyName) bool { return p.writes[at].op != "" }))
 }
 
-func (p *plan) operation(at keyName) (map[string]any, error) {
+func (p *plan) operation(at keyName, bucketTTL func(bucket string) (string, error)) (map[string]any, error) {
+	if err := at.validate(); err != nil {
+		return nil, err
+	}
 	w := p.writes[at]
 	o := map[string]any{"op": cmp.Or(w.op, "check"), "bucket": at.Bucket, "key": at.Key}
 	c, isChecked := p.checks[at]
@@ -111,7 +165,14 @@ func (p *plan) operation(at keyName) (map[string]any, error) {
 	case isChecked:
 		o["ifNoneMatch"] = "*"
 	}
-	ttl, keeps := w.options.lifetime()
+	var exists *bool
+	if isChecked {
+		exists = &c.exists
+	}
+	ttl, keeps, err := w.lifetime(exists, func() (string, error) { return bucketTTL(at.Bucket) })
+	if err != nil {
+		return nil, err
+	}
 	if ttl != "" {
 		o["ttlSeconds"] = json.Number(ttl)
 	}
@@ -122,10 +183,13 @@ func (p *plan) operation(at keyName) (map[string]any, error) {
 	case "patch":
 		o["operations"] = w.operations
 	case "put":
+		if w.followsDelete {
+			c.labels = nil
+		}
 		labels := w.options.labels(w.contentType, c.labels)
 		o["valueBase64"], o["contentType"], o["meta"] = base64.StdEncoding.EncodeToString(w.body), labels["Content-Type"], metaOf(labels)
 	}
-	return o, at.validate()
+	return o, nil
 }
 
 func contradiction(at keyName, like *Error) error {

@@ -23,6 +23,7 @@ func (a *Atomic[T]) In(tx *Transaction) Steps[T] {
 // Get returns the value, or [ErrNotFound], and makes the commit depend on it. It sees the transaction's own Set and Delete.
 func (s Steps[T]) Get(ctx context.Context, key string) (value T, err error) {
 	at := s.at(key)
+	s.tx.plan.seen[at] = true
 	switch own := s.tx.plan.writes[at]; own.op {
 	case "patch":
 		return value, invalid("Get cannot see the result of a patch or an increment. Read the key before that step.")
@@ -49,6 +50,9 @@ func (s Steps[T]) Get(ctx context.Context, key string) (value T, err error) {
 
 // Check requires that the key is as GetEntry or a snapshot returned it. The zero Entry expects a key without a value.
 func (s Steps[T]) Check(key string, expected Entry[T]) Steps[T] {
+	if expected.headers != nil {
+		s.tx.plan.seen[s.at(key)] = true
+	}
 	return s.step(expected.unchanged().err, s.tx.plan.check(s.at(key), checkOf(expected)))
 }
 

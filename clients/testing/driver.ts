@@ -9,7 +9,7 @@ export interface Command {
    * read the key, and then compare and set or delete. `lock` emits its token, and perhaps `lost`, and ends after `unlock`.
    * `turn` releases a lock as soon as it has it, and returns its token. `keep` is an update that returns "unchanged".
    * `follow` is a watch that emits entries and cursors. `transfer` moves an amount from the key `a` to `b` with `transact`,
-   * and returns both balances, or fails with `too_poor`.
+   * and returns both balances, or fails with `too_poor`. `transact` adds the steps of `commit` in a function of `transact`.
    */
   readonly op:
     | 'get'
@@ -46,6 +46,7 @@ export interface Command {
     | 'watchHolder'
     | 'setLockValue'
     | 'commit'
+    | 'transact'
     | 'snapshot'
     | 'transfer'
     | 'close';
@@ -87,10 +88,15 @@ export interface Command {
   readonly steps?: readonly Step[];
 }
 
-/** A step of `commit`. `checkLock` checks the token in `if`, or else the client's lock. */
+/**
+ * A step of `commit`. `checkLock` checks the token in `if`, or else the client's lock. Outside `transact`, `get`
+ * reads an entry and checks it. `patch` sets the field `field`, and increments the field `n`.
+ */
 export interface Step extends Pick<Command, 'key' | 'value' | 'if' | 'ttl' | 'keepTtl' | 'max'> {
-  readonly op: 'check' | 'checkLock' | 'create' | 'set' | 'delete' | 'increment';
+  readonly op: 'check' | 'checkLock' | 'create' | 'set' | 'delete' | 'increment' | 'patch' | 'get';
   readonly bucket?: string;
+  /** Takes the value from the last `get`: all of it, all of it as the field `inner`, or its field `id` as `ref`. */
+  readonly copy?: 'whole' | 'nested' | 'id';
 }
 
 /** A `result` or an `error` ends the command. */

@@ -5,6 +5,8 @@ import {
   type Entry,
   type Lock,
   type LockHolder,
+  type Transaction,
+  type TransactionAttempt,
   type TransactionError,
   UNCHANGED,
 } from 'circlet/client';
@@ -44,12 +46,32 @@ function conditionOf(text: string | undefined): object {
   return text.startsWith('"') ? { ifMatch: text } : { ifRevision: BigInt(text) };
 }
 
-async function commit(client: Circlet, { steps = [], idempotencyKey, ...command }: Command): Promise<object> {
-  const tx = client.transaction();
-  for (const { op, key, value, ...step } of steps) {
+async function addSteps(
+  client: Circlet,
+  tx: Transaction | TransactionAttempt,
+  command: Command,
+): Promise<void> {
+  let read: { id?: unknown } | undefined;
+  for (const { op, key, copy, ...step } of command.steps ?? []) {
     const keys = client.atomic(step.bucket ?? command.bucket);
     const ttl = { ttlSeconds: step.ttl, keepTtl: step.keepTtl };
-    if (op === 'set' || op === 'create') tx[op](keys, key, value, ttl);
+    const value = copy ? { whole: read, nested: { inner: read }, id: { ref: read?.id } }[copy] : step.value;
+    if (op === 'get' && 'get' in tx) read = (await tx.get(keys, key)) as typeof read;
+    else if (op === 'get') {
+      const entry = await keys.getEntry(key);
+      tx.check(keys, key, entry);
+      read = entry?.value as typeof read;
+    } else if (op === 'set' || op === 'create') tx[op](keys, key, value, ttl);
+    else if (op === 'patch')
+      tx.patch(
+        keys,
+        key,
+        [
+          { op: 'set', path: ['field'], value },
+          { op: 'increment', path: ['n'], by: 1 },
+        ],
+        ttl,
+      );
     else if (op === 'delete') tx.delete(keys, key);
     else if (op === 'increment') tx.increment(keys, key, Number(value), { ...ttl, max: step.max });
     else if (op === 'checkLock' && step.if) tx.checkLock(keys, key, BigInt(step.if));
@@ -57,7 +79,12 @@ async function commit(client: Circlet, { steps = [], idempotencyKey, ...command 
     else if (step.if === 'exists') tx.checkExists(keys, key);
     else tx.check(keys, key, step.if === 'absent' ? undefined : versionOf(step.if));
   }
-  const done = await tx.commit({ idempotencyKey });
+}
+
+async function commit(client: Circlet, command: Command): Promise<object> {
+  const tx = client.transaction();
+  await addSteps(client, tx, command);
+  const done = await tx.commit({ idempotencyKey: command.idempotencyKey });
   const counter = done.counter(client.atomic(command.bucket), command.key) ?? 0;
   return { etag: done.etag ?? '', revision: String(done.revision ?? 0), counter };
 }
@@ -188,6 +215,7 @@ async function perform(command: Command, reply: (reply: Reply) => void): Promise
     },
     setLockValue: () => locks.get(command.client)?.setValue(command.value as string),
     commit: () => commit(client, command),
+    transact: () => client.transact((tx) => addSteps(client, tx, command)),
     snapshot: async () => (await client.snapshot(names.map((name) => [atomic, name] as const))).map(entryOf),
     transfer: () => transfer(client, command),
     close: () => client.close(),

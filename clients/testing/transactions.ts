@@ -11,8 +11,10 @@ import {
   problem,
   type SCENARIOS,
   type Stage,
+  soon,
   tokenOf,
 } from './scenarios.ts';
+import { expectModel } from './transaction-property.ts';
 
 const COUNT: Step = { op: 'increment', key: 'k', value: 1 };
 const set = (key: string, value: unknown = 1): Step => ({ op: 'set', key, value });
@@ -32,7 +34,6 @@ export const TRANSACTIONS: typeof SCENARIOS = {
   async 'Commit a transaction: steps on one key merge, and all keys get one version'(stage) {
     const { call, direct, bucket } = stage;
     const { etag, revision } = await direct.atomic(bucket).set('old', 0);
-    await direct.atomic(bucket).set('kept', 0, { ttlSeconds: 1000 });
     expect(await call('commit', { steps: [] })).toMatchObject({ etag: '' });
     expect(await call('commit', { steps: [check('old', etag), check('k', 'absent')] })).toMatchObject({
       etag: '',
@@ -44,17 +45,16 @@ export const TRANSACTIONS: typeof SCENARIOS = {
       check('old', String(revision)),
       COUNT,
       COUNT,
-      { op: 'delete', key: 'kept' },
-      { op: 'create', key: 'kept', value: 7, keepTtl: true, ttl: 5000 },
       { op: 'create', bucket: `${bucket} ü`, key: ODD_KEY, value: ['ü'], ttl: 3000 },
     ];
     const done = await call('commit', { steps });
     const created = await direct.atomic(`${bucket} ü`).getEntry(ODD_KEY);
     expect(created).toMatchObject({ value: ['ü'], ttlSeconds: expect.closeTo(3000, -3) });
     expect(done).toEqual({ etag: created?.etag, revision: String(created?.revision), counter: 1 });
-    expect(await stored(stage)).toEqual({ k: 2, kept: 7 });
-    expect(await call('ttl', { atomic: true, key: 'kept' })).toBeCloseTo(1000, -3);
+    expect(await stored(stage)).toEqual({ k: 2 });
   },
+
+  'Commit a transaction: random steps leave what they would leave one after another': expectModel,
 
   async 'Commit a transaction: a refusal names its key, and writes nothing'(stage) {
     const key = 'secret';
@@ -169,5 +169,42 @@ export const TRANSACTIONS: typeof SCENARIOS = {
     expect(await call('transfer', { atomic: true, value: 0 })).toEqual([1, 9]);
     await expectFailure(call('transfer', { atomic: true, value: 2 }), { code: 'too_poor' });
     expect(await stored(stage)).toEqual({ a: 1, b: 9 });
+  },
+
+  async 'Read, compute and repeat: no refusal of a commit rests on half of another transaction'(stage) {
+    const { call, proxy } = stage;
+    proxy.next(undefined, rival(stage, 5, 5), problem(413, 'value_too_large', { outcome: 'none' }));
+    await stage.direct.atomic(stage.bucket).set('a', 1);
+    expect(await call('transfer', ONE)).toEqual([4, 6]);
+  },
+
+  async 'Read, compute and repeat: calls of one client take turns, and do not race each other'(stage) {
+    const { call, proxy, direct, bucket } = stage;
+    await direct.atomic(bucket).set('a', 12);
+    await Promise.all(range(12).map(() => call('transfer', { ...ONE, deadline: 120 })));
+    expect(await stored(stage)).toEqual({ a: 0, b: 12 });
+    // A call can lose once before it has a turn, and once more on its second key.
+    expect(proxy.sent('POST').length).toBeLessThanOrEqual(3 * 12);
+  },
+
+  async 'Read, compute and repeat: a call that hangs in its turn stops no other call'(stage) {
+    const { call, proxy, direct, bucket } = stage;
+    const steps = (...keys: string[]) => keys.flatMap((key): Step[] => [{ op: 'get', key }, set(key, keys)]);
+    const resumed = Promise.withResolvers<undefined>();
+    const readsOf = (key: string) => proxy.seen.filter(({ path }) => path.endsWith(`/${key}`)).length;
+    // The first call loses on `a`, and hangs in its second run.
+    proxy.fault = async ({ path }) => {
+      if (!path.endsWith('/slow')) return undefined;
+      if (readsOf('slow') === 1) await direct.atomic(bucket).set('a', 0);
+      return readsOf('slow') > 1 ? await resumed.promise : undefined;
+    };
+    const hung = call('transact', { steps: steps('a', 'slow'), deadline: 120 });
+    await soon(() => expect(readsOf('slow')).toBe(2));
+    await Promise.all([steps('a'), steps('other')].map((each) => call('transact', { steps: each })));
+    expect(readsOf('other')).toBe(1);
+    expect(await stored(stage)).toEqual({ a: ['a'], other: ['other'] });
+    resumed.resolve(undefined);
+    await hung;
+    expect(await stored(stage)).toMatchObject({ a: ['a', 'slow'] });
   },
 };

@@ -66,7 +66,6 @@ const OF_V020: readonly Exception[] = [
 /** By the commit of the release. */
 export const EXCEPTIONS: Readonly<Record<string, readonly Exception[]>> = {
   [RELEASE.v020]: OF_V020,
-  [RELEASE.v040]: [THREADS_OF_GET_MANY],
   [RELEASE.v030]: [
     BACKUP_ADVICE,
     THREADS_OF_GET_MANY,
@@ -79,6 +78,14 @@ export const EXCEPTIONS: Readonly<Record<string, readonly Exception[]>> = {
       title: 'circlet dev refuses two data directories',
       runs: ['clients'],
       why: 'The refusal broke scripts of 0.2.0, whose callers override `--data`.',
+    },
+  ],
+  [RELEASE.v040]: [
+    THREADS_OF_GET_MANY,
+    {
+      title: 'Commit a transaction: steps on one key merge',
+      runs: ['clients'],
+      why: 'It expects a key that is deleted and then created to keep the expiry of the deleted value.',
     },
   ],
 };

@@ -1,8 +1,8 @@
 import type { Stored } from '../atomic/atomic-key.ts';
-import { toBase64 } from '../bytes.ts';
 import { invalidParameter } from '../errors.ts';
-import type { TtlOptions } from '../types.ts';
+import type { Draft } from './digits.ts';
 import { TransactionError } from './error.ts';
+import { type Expiry, keptExpiry } from './expiry.ts';
 import type { Named, Target } from './handles.ts';
 
 /** What must be true of a key before the transaction. A field that is undefined asks for nothing. */
@@ -11,21 +11,21 @@ export interface Check {
   readonly etag?: string | undefined;
   readonly revision?: bigint | undefined;
   readonly lockToken?: bigint | undefined;
-  /** The value that the caller has read. A put keeps its content type, its metadata and the digits of its numbers. */
+  /** The value that the caller has read. A put keeps its content type and metadata, unless it follows a delete. */
   readonly source?: Stored | undefined;
 }
 
 export type Write = { readonly target: Target } & (
-  | { readonly op: 'put'; readonly value: Uint8Array; readonly ttl: TtlOptions }
-  /** The JSON text of the operations of each step, without brackets. */
-  | { readonly op: 'patch'; readonly operations: readonly string[]; readonly ttl: TtlOptions }
+  | { readonly op: 'put'; readonly value: Draft; readonly expiry: Expiry; readonly followsDelete?: boolean }
+  /** For each step, the body that its PATCH would have. */
+  | { readonly op: 'patch'; readonly patches: readonly Draft[]; readonly expiry: Expiry }
   | { readonly op: 'delete' }
 );
 
 export interface Operation {
   readonly at: Named;
+  readonly check: Check | undefined;
   readonly write: Write | undefined;
-  readonly json: string;
 }
 
 /** Merges the steps of a transaction, because a request has only one operation for each key. */
@@ -47,10 +47,6 @@ export class Plan {
 
   writeOf({ path }: Named): Write | undefined {
     return this.#writes.get(path);
-  }
-
-  sourceOf({ path }: Named): Stored | undefined {
-    return this.#checks.get(path)?.source;
   }
 
   check(at: Named, check: Check): void {
@@ -104,8 +100,9 @@ export class Plan {
       .map(({ at }) => at)
       .filter(({ path }) => !this.#writes.has(path));
     return [...written, ...checked].map((at) => {
-      const write = this.writeOf(at);
-      return { at, write, json: jsonOf(at, this.#checks.get(at.path), write) };
+      const [check, write] = [this.#checks.get(at.path), this.writeOf(at)];
+      if (write !== undefined && check?.lockToken !== undefined) throw invalidParameter(LOCK_ALONE);
+      return { at, check, write };
     });
   }
 
@@ -122,37 +119,18 @@ function namesVersion({ etag, revision }: Check): boolean {
   return etag !== undefined || revision !== undefined;
 }
 
+/** One write that leaves what these two would leave, one after the other. */
 function merged(earlier: Write, later: Write): Write {
-  if (earlier.op !== 'patch' && later.op !== 'patch') return later;
-  if (earlier.op !== 'patch' || later.op !== 'patch')
+  if (earlier.op === 'patch' && later.op === 'patch') {
+    const expiry = keptExpiry(earlier.expiry, later.expiry);
+    return { ...earlier, patches: [...earlier.patches, ...later.patches], expiry };
+  }
+  if (earlier.op === 'patch' || later.op === 'patch')
     throw invalidParameter(
       'A transaction cannot both patch or increment a key, and set or delete it. Set the final value instead.',
     );
-  const ttlSeconds = earlier.ttl.ttlSeconds ?? later.ttl.ttlSeconds;
-  const keepTtl = earlier.ttl.keepTtl ?? later.ttl.keepTtl;
-  return {
-    ...earlier,
-    operations: [...earlier.operations, ...later.operations],
-    ttl: { ttlSeconds, keepTtl },
-  };
-}
-
-function jsonOf({ bucket, key }: Named, check: Check | undefined, write: Write | undefined): string {
-  if (write !== undefined && check?.lockToken !== undefined) throw invalidParameter(LOCK_ALONE);
-  const head = { op: write?.op ?? 'check', bucket, key, ...(check && conditionOf(check)) };
-  if (write === undefined || write.op === 'delete') return JSON.stringify(head);
-  // A count may be given as digits.
-  const seconds: unknown = write.ttl.ttlSeconds ?? write.target.options.ttlSeconds;
-  const ttl = { ttlSeconds: seconds === undefined ? undefined : Number(seconds), keepTtl: write.ttl.keepTtl };
-  if (write.op === 'patch')
-    return `${JSON.stringify({ ...head, ...ttl }).slice(0, -1)},"operations":[${write.operations.join(',')}]}`;
-  const { contentType = write.target.codec.contentType, meta } = check?.source ?? {};
-  return JSON.stringify({ ...head, ...ttl, contentType, meta, valueBase64: toBase64(write.value) });
-}
-
-function conditionOf({ exists, etag, revision, lockToken }: Check): Record<string, string> {
-  if (lockToken !== undefined) return { ifLockToken: `${lockToken}` };
-  if (etag !== undefined) return { ifMatch: etag };
-  if (revision !== undefined) return { ifRevision: `${revision}` };
-  return exists ? { ifMatch: '*' } : { ifNoneMatch: '*' };
+  if (later.op === 'delete') return later;
+  const put = earlier.op === 'put' ? earlier : undefined;
+  const expiry = later.expiry.keepTtl ? keptExpiry(put?.expiry, later.expiry) : later.expiry;
+  return { ...later, expiry, followsDelete: put === undefined || put.followsDelete === true };
 }

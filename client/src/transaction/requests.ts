@@ -12,6 +12,7 @@ import type { Call, Reply } from '../transport/call.ts';
 import type { Http } from '../transport/http.ts';
 import type { RequestOptions } from '../types.ts';
 import { identifyWrite } from '../writes/writes.ts';
+import { bodyOf } from './body.ts';
 import { TransactionError } from './error.ts';
 import type { Named } from './handles.ts';
 import type { Operation } from './plan.ts';
@@ -29,7 +30,7 @@ export const COMMITTED: Shape = {
  * needs only one writer id, and one receipt, on a busy primary.
  */
 export async function commit(
-  { http, lanes }: AtomicParts,
+  { http, lanes, raw }: AtomicParts,
   operations: readonly Operation[],
   options: CommitOptions,
 ): Promise<Committed> {
@@ -38,9 +39,13 @@ export async function commit(
   const paths = writes.map(({ target }) => target.path);
   return await lanes.exclusiveAll(paths, options.signal, async () => {
     for (const write of writes)
-      if (write.op === 'put')
-        await abortable(write.target.codec.verify(write.value, write.target), options.signal);
-    const reply = await send(http, operations, paths[0], options);
+      if (write.op === 'put' && write.target.options.schema !== undefined)
+        await abortable(write.target.codec.verify(write.value(), write.target), options.signal);
+    const body = await bodyOf(
+      operations,
+      async (bucket) => (await raw.getBucket(bucket, options)).properties.ttlSeconds,
+    );
+    const reply = await send(http, operations, body, paths[0], options);
     return committedOf(operations, jsonOf(reply, COMMITTED, 'unknown') as wire.TransactionResult);
   });
 }
@@ -49,6 +54,7 @@ export async function commit(
 async function send(
   http: Http,
   operations: readonly Operation[],
+  body: Uint8Array,
   primary: string | undefined,
   options: CommitOptions,
 ): Promise<Reply> {
@@ -64,7 +70,7 @@ async function send(
       'idempotency-key': identity?.idempotencyKey,
       'circlet-sequence': identity?.sequence,
     },
-    body: toUtf8(`{"operations":[${operations.map(({ json }) => json).join(',')}]}`),
+    body,
     isWrite: identity !== undefined,
     idempotent: identity?.idempotent ?? true,
     hasReceipt: identity?.idempotencyKey !== undefined,

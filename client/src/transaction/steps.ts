@@ -1,12 +1,12 @@
-import type { Stored } from '../atomic/atomic-key.ts';
 import { sources } from '../atomic/handle.ts';
 import { Lease } from '../atomic/lease.ts';
-import type { IncrementOptions, Lock, Version } from '../atomic/types.ts';
-import { fromUtf8 } from '../bytes.ts';
+import type { Entry, IncrementOptions, Lock, Version } from '../atomic/types.ts';
 import { invalidParameter } from '../errors.ts';
 import { checkedOptions, TTL } from '../options.ts';
-import { beforeWrite, patchBody } from '../raw.ts';
+import { beforeWrite } from '../raw.ts';
 import type { PatchOperation, TtlOptions } from '../types.ts';
+import type { Digits } from './digits.ts';
+import { expiryOf } from './expiry.ts';
 import type { Handles, Target } from './handles.ts';
 import type { Check, Plan, Write } from './plan.ts';
 import type { AnyAtomicBucket, TransactionSteps } from './types.ts';
@@ -15,16 +15,20 @@ import type { AnyAtomicBucket, TransactionSteps } from './types.ts';
 export class Steps implements TransactionSteps {
   readonly #handles: Handles;
   readonly #plan: Plan;
-  readonly #reads: ReadonlyMap<string, Read> | undefined;
+  readonly #digits: Digits;
 
-  constructor(handles: Handles, plan: Plan, reads?: ReadonlyMap<string, Read>) {
+  constructor(handles: Handles, plan: Plan, digits: Digits) {
     this.#handles = handles;
     this.#plan = plan;
-    this.#reads = reads;
+    this.#digits = digits;
   }
 
-  check(bucket: AnyAtomicBucket, key: string, expected: Partial<Version> | undefined): this {
-    return this.#step(bucket, key, (target) => this.#plan.check(target, checkOf(expected)));
+  check(bucket: AnyAtomicBucket, key: string, expected: Partial<Entry<unknown>> | undefined): this {
+    return this.#step(bucket, key, (target) => {
+      const check = checkOf(expected);
+      this.#plan.check(target, check);
+      if (check.source !== undefined) this.#digits.check(target, check.source.value, expected?.value);
+    });
   }
 
   checkExists(bucket: AnyAtomicBucket, key: string): this {
@@ -81,7 +85,7 @@ export class Steps implements TransactionSteps {
           'The amount must be a safe integer, as in increment(bucket, key, 1, options).',
         );
       const fields = typeof path === 'string' ? [path] : path;
-      this.#plan.write(patchOf(target, [{ op: 'increment', path: fields, by, min, max }], ttl));
+      this.#plan.write(this.#patch(target, [{ op: 'increment', path: fields, by, min, max }], ttl));
     });
   }
 
@@ -92,7 +96,7 @@ export class Steps implements TransactionSteps {
     options?: TtlOptions,
   ): this {
     return this.#step(bucket, key, (target) =>
-      this.#plan.write(patchOf(target, operations, checkedOptions('patch()', options, TTL))),
+      this.#plan.write(this.#patch(target, operations, checkedOptions('patch()', options, TTL))),
     );
   }
 
@@ -102,15 +106,16 @@ export class Steps implements TransactionSteps {
   }
 
   #put(target: Target, value: unknown, ttl: TtlOptions): Write {
-    const source = this.#reads?.get(target.path)?.stored ?? this.#plan.sourceOf(target);
-    return { op: 'put', target, ttl, value: target.codec.encode(value, target, source && [source.value]) };
+    return { op: 'put', target, expiry: expiryOf(target, ttl), value: this.#digits.value(target, value) };
   }
-}
 
-/** What an attempt of `transact` found under a key. */
-export interface Read {
-  readonly target: Target;
-  readonly stored: Stored | undefined;
+  #patch(target: Target, operations: readonly PatchOperation[], ttl: TtlOptions): Write {
+    if ((target.options.format ?? 'json') !== 'json')
+      throw invalidParameter('increment() and patch() need a handle with the format json.');
+    const patch = this.#digits.patch(target, operations);
+    if (operations.length === 0) throw invalidParameter('patch() needs at least one operation.');
+    return { op: 'patch', target, expiry: expiryOf(target, ttl), patches: [patch] };
+  }
 }
 
 function checkOf(expected: Partial<Version> | undefined): Check {
@@ -123,12 +128,4 @@ function checkOf(expected: Partial<Version> | undefined): Check {
   throw invalidParameter(
     'check() takes an entry, a version or { revision } with a bigint, not the value itself. Undefined stands for no value.',
   );
-}
-
-function patchOf(target: Target, operations: readonly PatchOperation[], ttl: TtlOptions): Write {
-  if ((target.options.format ?? 'json') !== 'json')
-    throw invalidParameter('increment() and patch() need a handle with the format json.');
-  const list = fromUtf8(patchBody(operations))?.slice('{"operations":['.length, -']}'.length);
-  if (!list) throw invalidParameter('patch() needs at least one operation.');
-  return { op: 'patch', target, ttl, operations: [list] };
 }

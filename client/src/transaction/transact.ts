@@ -7,36 +7,71 @@ import { keyPath } from '../names.ts';
 import { abortable } from '../transport/abort.ts';
 import { pause } from '../transport/retry.ts';
 import type { RequestOptions } from '../types.ts';
+import { Digits } from './digits.ts';
 import { TransactionError } from './error.ts';
 import type { Handles, Target } from './handles.ts';
 import { Plan } from './plan.ts';
 import { commit, readSnapshot } from './requests.ts';
-import { type Read, Steps } from './steps.ts';
+import { Steps } from './steps.ts';
+import type { Turn, Turns } from './turns.ts';
 import type { TransactionAttempt, TransactOptions } from './types.ts';
 
 type Work<R> = (tx: TransactionAttempt) => R | Promise<R>;
 
 const ATTEMPTS = 100;
 
+/** What the calls of one client share. */
+export interface Shared {
+  readonly client: AtomicParts;
+  readonly handles: Handles;
+  readonly turns: Turns;
+}
+
+/** Why the function must run again. */
+interface Loss {
+  /** The keys that another call has changed, or is about to change. */
+  readonly paths: readonly string[];
+  /** It made way for other calls of this client, and sent no commit. */
+  readonly madeWay?: boolean;
+}
+
 export async function transact<R>(
-  client: AtomicParts,
-  handles: Handles,
+  shared: Shared,
   work: Work<R>,
   { attempts = ATTEMPTS, ...options }: TransactOptions,
 ): Promise<R> {
   if (typeof work !== 'function')
     throw invalidParameter('transact() takes the function to run, and then the options.');
   if (!(attempts >= 1)) throw invalidParameter('attempts must be at least 1.');
-  for (let count = 1; ; count++) {
-    const done = await new Attempt(client, handles, options).run(work);
-    if (done !== undefined) return done.result;
-    if (count >= attempts)
-      throw new CircletError(
-        `Other clients changed a key that the transaction had read during each of ${count} attempts. increment() and patch() need no read.`,
-        { code: 'contention', retryable: true },
-      );
-    await pause(backoffMs(count), options.signal);
+  let turn: Turn | undefined;
+  let losses = 0;
+  try {
+    for (let count = 1; ; count++) {
+      const attempt = new Attempt(shared, options, count === 1 && attempts > 1);
+      const end = await attempt.run(work);
+      if ('result' in end) return end.result;
+      if (count >= attempts)
+        throw new CircletError(
+          `Other clients changed a key that the transaction had read during each of ${count} attempts. increment() and patch() need no read.`,
+          { code: 'contention', retryable: true },
+        );
+      const held = turn?.paths ?? [];
+      if (!end.paths.every((path) => held.includes(path))) turn?.end();
+      if (!end.madeWay) await pause(backoffMs(++losses), options.signal);
+      if (turn === undefined || turn.isOver) {
+        const paths = [...held.filter((path) => attempt.hasRead(path)), ...end.paths];
+        turn = await shared.turns.take(paths, options.signal);
+      }
+    }
+  } finally {
+    turn?.end();
   }
+}
+
+/** What an attempt found under a key. */
+interface Read {
+  readonly target: Target;
+  readonly stored: Stored | undefined;
 }
 
 /**
@@ -46,26 +81,36 @@ export async function transact<R>(
 class Attempt {
   readonly #client: AtomicParts;
   readonly #handles: Handles;
+  readonly #turns: Turns;
   readonly #options: RequestOptions;
+  readonly #makesWay: boolean;
   readonly #plan = new Plan();
+  readonly #digits = new Digits();
   readonly #reads = new Map<string, Read>();
   #pendingGets = 0;
 
-  constructor(client: AtomicParts, handles: Handles, options: RequestOptions) {
+  /** An attempt that `makesWay` does not commit ahead of calls that take turns on a key that it reads and writes. */
+  constructor({ client, handles, turns }: Shared, options: RequestOptions, makesWay: boolean) {
     this.#client = client;
     this.#handles = handles;
+    this.#turns = turns;
     this.#options = options;
+    this.#makesWay = makesWay;
   }
 
-  /** Returns undefined if the function must run again. */
-  async run<R>(work: Work<R>): Promise<{ readonly result: R } | undefined> {
-    const tx = Object.assign(new Steps(this.#handles, this.#plan, this.#reads), { get: this.#get });
+  hasRead(path: string): boolean {
+    return this.#reads.has(path);
+  }
+
+  async run<R>(work: Work<R>): Promise<{ readonly result: R } | Loss> {
+    const tx = Object.assign(new Steps(this.#handles, this.#plan, this.#digits), { get: this.#get });
     let result: R;
     try {
       result = await abortable(Promise.resolve(work(tx)), this.#options.signal);
     } catch (error) {
-      if (await this.#isConsistent()) throw error;
-      return undefined;
+      const loss = await this.#torn();
+      if (loss === undefined) throw error;
+      return loss;
     }
     // As after `forEach(async ...)`. A commit would lack the steps that follow those reads.
     if (this.#pendingGets > 0)
@@ -78,8 +123,7 @@ class Attempt {
       this.#plan.check(target, { exists: stored !== undefined, etag, revision, source: stored });
     }
     this.#plan.close();
-    const counts = hasSteps ? await this.#commit() : await this.#isConsistent();
-    return counts ? { result } : undefined;
+    return (hasSteps ? await this.#commitInTurn() : await this.#torn()) ?? { result };
   }
 
   readonly #get = async <T>(bucket: AtomicBucket<T>, key: string): Promise<T | undefined> => {
@@ -92,8 +136,11 @@ class Attempt {
     this.#pendingGets++;
     try {
       if (own?.op === 'delete') return undefined;
-      const found = own ?? (await this.#read(target));
-      return found && ((await target.codec.decode(new Uint8Array(found.value), target)) as T);
+      const bytes = own?.value() ?? (await this.#read(target))?.value;
+      if (bytes === undefined) return undefined;
+      const value = await target.codec.decode(new Uint8Array(bytes), target);
+      this.#digits.read(target, bytes, value);
+      return value as T;
     } finally {
       this.#pendingGets--;
     }
@@ -109,32 +156,48 @@ class Attempt {
     return this.#reads.get(path)?.stored;
   }
 
-  /** Returns false if the transaction was refused, and rested on a value that has changed. */
-  async #commit(): Promise<boolean> {
+  /** Takes the turns that are free while it commits, so that other calls make way instead of losing. */
+  async #commitInTurn(): Promise<Loss | undefined> {
+    const rewritten = [...this.#reads.values()].filter(({ target }) => this.#plan.writeOf(target));
+    const paths = rewritten.map(({ target }) => target.path);
+    const taken = paths.filter((path) => this.#turns.isTaken(path));
+    if (this.#makesWay && taken.length > 0) return { paths: taken, madeWay: true };
+    const free = paths.filter((path) => !taken.includes(path));
+    const turn = await this.#turns.take(free, this.#options.signal);
     try {
-      await commit(this.#client, this.#plan.operations(), this.#options);
-      return true;
-    } catch (error) {
-      if (!(error instanceof TransactionError || error instanceof ValueError)) throw error;
-      const isOwnCheck =
-        error instanceof TransactionError &&
-        error.status === 412 &&
-        this.#reads.has(keyPath(error.bucket, error.key));
-      // A refusal names only one key. For example, an order's number is taken because the counter has moved on.
-      if (isOwnCheck || !(await this.#isUnchanged())) return false;
-      throw error;
+      return await this.#commit();
+    } finally {
+      turn.end();
     }
   }
 
-  /** Whether all that was read was true at one moment. A single read always was. */
-  async #isConsistent(): Promise<boolean> {
-    return this.#reads.size < 2 || (await this.#isUnchanged());
+  /** Returns a loss if the transaction was refused, and rested on a value that has changed. */
+  async #commit(): Promise<Loss | undefined> {
+    try {
+      await commit(this.#client, this.#plan.operations(), this.#options);
+      return undefined;
+    } catch (error) {
+      const isRefusal = error instanceof CircletError && !error.retryable && error.outcome !== 'unknown';
+      if (!isRefusal || error.code === 'aborted') throw error;
+      const refused = error instanceof TransactionError && keyPath(error.bucket, error.key);
+      if (refused && error.status === 412 && this.hasRead(refused)) return { paths: [refused] };
+      // A refusal names only one key. For example, an order's number is taken because the counter has moved on.
+      const loss = refused || error instanceof ValueError ? await this.#stale() : await this.#torn();
+      if (loss === undefined) throw error;
+      return loss;
+    }
   }
 
-  async #isUnchanged(): Promise<boolean> {
+  /** Returns a loss unless all that was read was true at one moment. A single read always was. */
+  async #torn(): Promise<Loss | undefined> {
+    return this.#reads.size < 2 ? undefined : await this.#stale();
+  }
+
+  async #stale(): Promise<Loss | undefined> {
     const reads = [...this.#reads.values()];
     const keys = reads.map(({ target }) => target);
     const now = await readSnapshot(this.#client.http, keys, this.#options);
-    return reads.every(({ stored }, index) => stored?.etag === now[index]?.etag);
+    const changed = reads.filter(({ stored }, index) => stored?.etag !== now[index]?.etag);
+    return changed.length === 0 ? undefined : { paths: changed.map(({ target }) => target.path) };
   }
 }

@@ -91,6 +91,15 @@ describe('a transaction', () => {
     expect(await stored()).toEqual({ a: 2, b: 1, c: 9 });
   });
 
+  it('gives each step the TTL of its own handle, and reads that of the bucket only if it needs to', async () => {
+    const { client, near, proxy } = await setUp();
+    const codes = client.atomic<number>(near.name, { ttlSeconds: 600 });
+    const tx = client.transaction().set(codes, 'a', 1).set(near, 'a', 2, { keepTtl: true });
+    await tx.increment(codes, 'b').increment(near, 'b', 1, { ttlSeconds: 9000 }).commit();
+    expect(proxy.seen).toHaveLength(1);
+    for (const key of ['a', 'b']) expect((await near.getEntry(key))?.ttlSeconds).toBeCloseTo(600, -3);
+  });
+
   it('checks a lock across renewals, and fails once it has another owner', async () => {
     const { client, near, far, stored } = await setUp();
     const lock = await near.lock('lock/é');
@@ -277,6 +286,20 @@ describe('transact', () => {
     const { client } = await setUp({}, { deadlineMs: 20 });
     const stalled = client.transact(() => new Promise(() => undefined));
     await expect(stalled).rejects.toMatchObject({ code: 'deadline_exceeded', outcome: 'none' });
+  });
+
+  it('lets nested calls commit on the key whose turn it holds, also with a single attempt', async () => {
+    const { client, near, far, stored } = await setUp({ a: 0 });
+    const add = async (tx: TransactionAttempt) => void tx.set(near, 'a', Number(await tx.get(near, 'a')) + 1);
+    let runs = 0;
+    await client.transact(async (tx) => {
+      await add(tx);
+      if (++runs === 1) await far.increment('a');
+      if (runs !== 2) return;
+      await client.transact(add, { attempts: 1 });
+      await client.transact(add);
+    });
+    expect(await stored()).toEqual({ a: 4 });
   });
 
   it('keeps the content type, the metadata and the long numbers of a value that it read', async () => {

@@ -7,15 +7,18 @@ import { checkedOptions, IDENTITY, REQUEST } from '../options.ts';
 import { abortable } from '../transport/abort.ts';
 import { withDeadline } from '../transport/deadline.ts';
 import type { RequestOptions } from '../types.ts';
+import { Digits } from './digits.ts';
 import type { Handles, Target } from './handles.ts';
 import { Plan } from './plan.ts';
 import { commit, readSnapshot } from './requests.ts';
 import { Steps } from './steps.ts';
 import { transact } from './transact.ts';
+import { Turns } from './turns.ts';
 import type { CommitOptions, Committed, Snapshot, SnapshotKey, Transactions } from './types.ts';
 
 /** A call covers several handles, so its time limits come from the client. */
 export function transactions(client: AtomicParts, handles: Handles, defaults: RequestOptions): Transactions {
+  const shared = { client, handles, turns: new Turns() };
   const call = async <O extends RequestOptions, R>(
     name: string,
     given: O | undefined,
@@ -38,12 +41,12 @@ export function transactions(client: AtomicParts, handles: Handles, defaults: Re
           call('commit()', given, IDENTITY, (options) => commit(client, plan.operations(), options)),
         );
       };
-      return Object.assign(new Steps(handles, plan), { commit: commitPlan });
+      return Object.assign(new Steps(handles, plan, new Digits()), { commit: commitPlan });
     },
 
     transact: (work, given) =>
       withKnownOutcome(() =>
-        call('transact()', given, ['attempts'], (options) => transact(client, handles, work, options)),
+        call('transact()', given, ['attempts'], (options) => transact(shared, work, options)),
       ),
 
     snapshot: <Keys extends readonly SnapshotKey[]>(keys: Keys, given?: RequestOptions) =>

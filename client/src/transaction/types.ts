@@ -13,7 +13,8 @@ export type AnyAtomicBucket = Pick<AtomicBucket<unknown>, 'name' | 'getEntry'>;
 
 /**
  * The steps of a transaction. Each names a handle of the same client, whose format, schema and TTL apply. A step sends
- * nothing. Checks are about the state before the transaction, wherever they stand.
+ * nothing. The writes of a key leave what they would leave one after another. Checks are about the state before the
+ * transaction, wherever they stand.
  */
 export interface TransactionSteps {
   /** Requires that the key still has this version, or has no value if `expected` is undefined. */
@@ -66,7 +67,10 @@ export interface Committed {
 
 /** One run of the function that was given to `transact`. */
 export interface TransactionAttempt extends TransactionSteps {
-  /** Reads the key, and requires that it is unchanged at the commit. It sees this attempt's own `set` and `delete`. */
+  /**
+   * Reads the key, and requires that it is unchanged at the commit. It sees this attempt's own `set` and `delete`.
+   * The commit holds the key even if it is only read, so read a key that many share, such as a price, through its handle.
+   */
   get<T>(bucket: AtomicBucket<T>, key: string): Promise<T | undefined>;
 }
 

@@ -21,6 +21,7 @@ from ._errors import CircletError
 from ._process import process
 from ._renewals import RenewalPool
 from ._scheduler import Scheduler
+from ._turns import Turns
 from ._waiting_room import WaitingRoom
 
 T = TypeVar("T")
@@ -60,8 +61,11 @@ class _IO(Generic[T]):
     `httpx.Client` is left out because it logs URLs, which hold keys.
     """
 
+    Signal: Callable[[], BlockingSignal | AsyncSignal]
+
     def __init__(self, tls: ssl.SSLContext) -> None:
         self.waiting_room = WaitingRoom()
+        self.turns = Turns(self.Signal)
         self.scheduler = Scheduler()
         self.retries = Scheduler()
         """For locks whose renewal has failed, so that they keep no thread from the others."""

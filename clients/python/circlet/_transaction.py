@@ -77,15 +77,15 @@ class Steps:
 
     def set(self, bucket: "Handle[V]", key: str, value: V, *, ttl: Ttl = None) -> Self:
         """Creates or replaces the value."""
-        content_type, body = keys_of(self._http, bucket)._values.encode(value)
-        put = {"op": "put", "contentType": content_type, "valueBase64": b64encode(body).decode()}
-        self._plan.write(self._name(bucket, key), put | _ttl_fields(ttl))
+        self._plan.write(self._name(bucket, key), self._put(bucket, value, ttl))
         return self
 
     def create(self, bucket: "Handle[V]", key: str, value: V, *, ttl: Ttl = None) -> Self:
         """Like `set`, but requires that the key has no value."""
-        self._plan.check_free(self._name(bucket, key))
-        return self.set(bucket, key, value, ttl=ttl)
+        name, put = self._name(bucket, key), self._put(bucket, value, ttl)
+        self._plan.check_free(name)
+        self._plan.write(name, put)
+        return self
 
     def delete(self, bucket: "Handle[Any]", key: str) -> Self:
         self._plan.write(self._name(bucket, key), {"op": "delete"})
@@ -117,6 +117,11 @@ class Steps:
         self._plan.write(self._name(bucket, key), {"op": "patch", **copy, **_ttl_fields(ttl)})
         return self
 
+    def _put(self, bucket: object, value: object, ttl: Ttl) -> Fields:
+        content_type, body = keys_of(self._http, bucket)._values.encode(value)
+        put = {"op": "put", "contentType": content_type, "valueBase64": b64encode(body).decode()}
+        return put | _ttl_fields(ttl)
+
     def _name(self, bucket: object, key: str) -> Name:
         return name_of(self._http, bucket, key)
 
@@ -139,7 +144,15 @@ def _ttl_fields(ttl: Ttl) -> Fields:
 
 
 async def commit(http: Http, plan: Plan, end: float, idempotency_key: str | None = None) -> Committed:
-    operations = plan.operations()
+    ttls: dict[str, int | None] = {}
+
+    async def bucket_ttl(bucket: str) -> int | None:
+        if bucket not in ttls:
+            response = await send(http, Request("GET", f"/v1/buckets/{escape(bucket)}"), end)
+            ttls[bucket] = response.json()["properties"].get("ttlSeconds")
+        return ttls[bucket]
+
+    operations = await plan.operations(bucket_ttl)
     names = list(operations)
     if not names:
         return Committed()

@@ -1,5 +1,6 @@
 """Merges the steps of a transaction, because a request has only one operation for each key."""
 
+from collections.abc import Awaitable, Callable
 from typing import Any
 
 from ._errors import CircletError
@@ -8,6 +9,9 @@ from ._values import Entry
 Name = tuple[str, str]
 """A bucket and a key."""
 Fields = dict[str, Any]
+BucketTtl = Callable[[str], Awaitable[int | None]]
+"""Reads the default TTL of a bucket."""
+TTL = ("ttlSeconds", "keepTtl")
 VERSIONS = {"ifMatch", "ifRevision"}
 LOCK_ALONE = "A transaction that checks a lock can have no other step on the key of that lock."
 
@@ -18,6 +22,8 @@ class Plan:
         self.writes: dict[Name, Fields] = {}
         self.is_closed = False
         self._labels: dict[Name, Fields] = {}  # Of the values that the caller has read. A put keeps them.
+        self._deleted: set[Name] = set()  # These have lost their labels.
+        self._fallbacks: dict[Name, int] = {}  # For a key that its write leaves without an expiry.
         self._impossible: Name | None = None  # A key whose steps cannot all succeed, whatever is stored.
 
     def check(self, name: Name, condition: Fields, read: Entry | None = None) -> None:
@@ -49,19 +55,28 @@ class Plan:
             self._impossible = self._impossible or name
 
     def write(self, name: Name, write: Fields) -> None:
+        """Leaves one write that does what the key's steps would do, one after another."""
         self._assert_open()
         earlier = self.writes.get(name)
-        if earlier and "patch" in (earlier["op"], write["op"]):
-            if earlier["op"] != write["op"]:
-                raise CircletError(
-                    "invalid_parameter",
-                    "A transaction cannot both patch or increment a key, and set or delete it. "
-                    "Set the final value instead.",
-                )
-            write = write | earlier | {"operations": earlier["operations"] + write["operations"]}
-        self.writes[name] = write
+        if earlier and (earlier["op"] == "patch") != (write["op"] == "patch"):
+            raise CircletError(
+                "invalid_parameter",
+                "A transaction cannot both patch or increment a key, and set or delete it. "
+                "Set the final value instead.",
+            )
+        if write["op"] == "delete":
+            self._deleted.add(name)
+        if earlier and earlier["op"] == "delete":
+            write = _without(write, "keepTtl")
+        fallback = write.get("ttlSeconds", 0) if "keepTtl" in write else 0
+        if earlier and _keeps_expiry(write):
+            fallback = self._fallbacks[name] or fallback
+            write = _without(write, *TTL) | {field: earlier[field] for field in TTL if field in earlier}
+        if earlier and write["op"] == "patch":
+            write["operations"] = earlier["operations"] + write["operations"]
+        self.writes[name], self._fallbacks[name] = write, fallback
 
-    def operations(self) -> dict[Name, Fields]:
+    async def operations(self, bucket_ttl: BucketTtl) -> dict[Name, Fields]:
         """The writes come first, in the caller's order, so the first operation is the primary."""
         self.is_closed = True
         if self._impossible:
@@ -70,11 +85,33 @@ class Plan:
             error = CircletError("lock_lost" if is_lock else "precondition_failed", detail)
             error.bucket, error.key = self._impossible
             raise error
-        return {name: self._operation(name) for name in self.writes | self.checks}
+        operations = {name: self._operation(name) for name in self.writes | self.checks}
+        for name, fallback in self._fallbacks.items():
+            if fallback:
+                operations[name] = _without(operations[name], *TTL) | await self._ttl(name, bucket_ttl)
+        return operations
+
+    async def _ttl(self, name: Name, bucket_ttl: BucketTtl) -> Fields:
+        """Returns the fields with which one write has the effect of both its own TTL and its fallback."""
+        write, fallback = self.writes[name], self._fallbacks[name]
+        keeps, exists = _keeps_expiry(write), self.checks.get(name, {}).get("exists")
+        if_stored = {"keepTtl": True, "ttlSeconds": fallback}
+        if keeps and exists:
+            return if_stored
+        if_new = (write["ttlSeconds"] if "ttlSeconds" in write else await bucket_ttl(name[0])) or fallback
+        if keeps and if_new == fallback:
+            return if_stored
+        if not keeps or exists is False:
+            return {"ttlSeconds": if_new}
+        raise CircletError(
+            "invalid_parameter",
+            "The steps on one key give it one TTL if it is new, and another if it has no expiry. "
+            "Give them the same TTL, or read or check the key in the transaction.",
+        )
 
     def _operation(self, name: Name) -> Fields:
         operation: Fields = {"op": "check", "bucket": name[0], "key": name[1]} | self.writes.get(name, {})
-        if operation["op"] == "put":
+        if operation["op"] == "put" and name not in self._deleted:
             operation |= self._labels.get(name, {})
         check = self.checks.get(name)
         if not check:
@@ -89,3 +126,11 @@ class Plan:
     def _assert_open(self) -> None:
         if self.is_closed:
             raise CircletError("invalid_parameter", "This transaction has ended, and takes no more steps.")
+
+
+def _keeps_expiry(write: Fields) -> bool:
+    return write["op"] == "patch" or "keepTtl" in write
+
+
+def _without(fields: Fields, *names: str) -> Fields:
+    return {name: value for name, value in fields.items() if name not in names}

@@ -23,6 +23,7 @@ from circlet import (
     Lock,
     Revision,
 )
+from circlet._io import run
 
 IS_ASYNC = sys.argv[1:] == ["async"]
 output = threading.Lock()
@@ -74,7 +75,7 @@ def options_of(command: dict[str, Any]) -> dict[str, Any]:
     names |= {"contentType": "content_type", "idempotencyKey": "idempotency_key"}
     options = {names[name]: given for name, given in command.items() if name in names}
     if command.get("keepTtl"):
-        options["ttl"] = ("keep", command["ttl"])
+        options["ttl"] = ("keep", command["ttl"]) if "ttl" in command else "keep"
     if text := command.get("if"):
         options["if_match"] = (
             Revision(text) if text.isdecimal() else {"exists": EXISTS, "absent": ABSENT}.get(text, text)
@@ -82,15 +83,27 @@ def options_of(command: dict[str, Any]) -> dict[str, Any]:
     return options
 
 
-async def commit(client: Any, command: dict[str, Any]) -> Any:
-    tx = client.transaction()
+async def add_steps(client: Any, tx: Any, command: dict[str, Any]) -> None:
+    read: Any = None
     for step in command["steps"]:
         keys, key, options = (
             client.atomic(step.get("bucket", command["bucket"])),
             step["key"],
             options_of(step),
         )
+        value = step.get("value")
+        if "copy" in step:
+            value = {"whole": read, "nested": {"inner": read}, "id": {"ref": read.get("id")}}[step["copy"]]
         match step["op"]:
+            case "get" if hasattr(tx, "get"):
+                read = await result(tx.get(keys, key))
+            case "get":
+                entry = await result(keys.get_entry(key))
+                tx.check(keys, key, entry)
+                read = entry and entry.value
+            case "patch":
+                field = {"op": "set", "path": ["field"], "value": value}
+                tx.patch(keys, key, [field, {"op": "increment", "path": ["n"]}], **options)
             case "check":
                 tx.check(keys, key, options["if_match"])
             case "checkLock" if "if" in step:
@@ -100,13 +113,18 @@ async def commit(client: Any, command: dict[str, Any]) -> Any:
             case "delete":
                 tx.delete(keys, key)
             case call:
-                getattr(tx, call)(keys, key, step["value"], **options)
+                getattr(tx, call)(keys, key, value, **options)
+
+
+async def commit(client: Any, command: dict[str, Any]) -> Any:
+    tx = client.transaction()
+    await add_steps(client, tx, command)
     done = await result(tx.commit(**options_of(command)))
     counter = done.counter(client.atomic(command["bucket"]), command["key"])
     return {"etag": done.etag or "", "revision": str(done.revision or 0), "counter": counter or 0}
 
 
-def transfer(client: Any, keys: Any, amount: int) -> Any:
+def transfer(client: Any, keys: Any, amount: int, **options: Any) -> Any:
     def move(tx: Attempt | AsyncAttempt, a: int, b: int) -> None:
         if amount > 0:
             tx.set(keys, "a", a - amount).set(keys, "b", b + amount)
@@ -121,7 +139,7 @@ def transfer(client: Any, keys: Any, amount: int) -> Any:
         move(tx, *[await tx.get(keys, key, 0) for key in "ab"])
         return [await tx.get(keys, key, 0) for key in "ab"]
 
-    return client.transact(async_work if IS_ASYNC else work)
+    return client.transact(async_work if IS_ASYNC else work, **options)
 
 
 async def perform(client: Any, command: dict[str, Any]) -> Any:
@@ -213,10 +231,14 @@ async def perform(client: Any, command: dict[str, Any]) -> Any:
             return (lock.aset_value if IS_ASYNC else lock.set_value)(command["value"])
         case "commit":
             return commit(client, command)
+        case "transact" if IS_ASYNC:
+            return client.transact(lambda tx: add_steps(client, tx, command), **options)
+        case "transact":
+            return client.transact(lambda tx: run(add_steps(client, tx, command)), **options)
         case "snapshot":
             return list(map(entry_of, await result(client.snapshot((keys, key) for key in command["keys"]))))
         case "transfer":
-            return transfer(client, keys, command["value"])
+            return transfer(client, keys, command["value"], **options)
         case "close":
             return client.aclose() if IS_ASYNC else client.close()
 

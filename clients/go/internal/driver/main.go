@@ -21,12 +21,13 @@ import (
 
 type command struct {
 	ID                                                    int
-	Client, Token, CA, Op, Bucket, Key                    string
+	Client, Token, CA, Op, Bucket, Key, Copy              string
 	URLs                                                  []string
 	Atomic, Merge                                         bool
 	Value                                                 any
 	Deadline                                              float64
-	TTL, Max                                              int64
+	TTL                                                   *int64
+	Max                                                   int64
 	Wait                                                  *int
 	If, ContentType, IdempotencyKey, Cursor, Method, Path string
 	KeepTTL                                               bool
@@ -116,11 +117,16 @@ func (c command) condition() circlet.Option {
 	return circlet.IfMatch(c.If)
 }
 
+func (c command) ttl() time.Duration { return time.Duration(*cmp.Or(c.TTL, new(int64))) * time.Second }
+
 func (c command) options() (options []circlet.Option) {
-	if ttl := time.Duration(c.TTL) * time.Second; c.KeepTTL {
-		options = append(options, circlet.KeepTTLOr(ttl))
-	} else if ttl > 0 {
-		options = append(options, circlet.WithTTL(ttl))
+	switch {
+	case c.KeepTTL && c.TTL != nil:
+		options = append(options, circlet.KeepTTLOr(c.ttl()))
+	case c.KeepTTL:
+		options = append(options, circlet.KeepTTL())
+	case c.TTL != nil:
+		options = append(options, circlet.WithTTL(c.ttl()))
 	}
 	if c.If != "" {
 		options = append(options, c.condition())
@@ -139,11 +145,22 @@ func (s *session) lock(key string) *circlet.Lock {
 	return lock.(*circlet.Lock)
 }
 
-func (s *session) commit(ctx context.Context, c command) (any, error) {
-	tx := s.client.Transaction()
+func (s *session) addSteps(ctx context.Context, tx *circlet.Transaction, c command) (err error) {
+	var read circlet.Entry[any]
 	for _, step := range c.Steps {
-		keys := circlet.NewAtomic[any](s.client, cmp.Or(step.Bucket, c.Bucket)).In(tx)
+		bucket := circlet.NewAtomic[any](s.client, cmp.Or(step.Bucket, c.Bucket))
+		keys := bucket.In(tx)
+		if object, _ := read.Value.(map[string]any); step.Copy != "" {
+			step.Value = map[string]any{"whole": object, "nested": map[string]any{"inner": object}, "id": map[string]any{"ref": object["id"]}}[step.Copy]
+		}
 		switch number, _ := strconv.ParseUint(step.If, 10, 64); {
+		case step.Op == "get" && c.Op == "transact":
+			read.Value, err = keys.Get(ctx, step.Key)
+		case step.Op == "get":
+			read, err = bucket.GetEntry(ctx, step.Key)
+			keys.Check(step.Key, read)
+		case step.Op == "patch":
+			keys.Patch(step.Key, []circlet.Operation{circlet.Path{"field"}.Set(step.Value), circlet.Path{"n"}.Increment(1)}, step.options()...)
 		case step.Op == "set":
 			keys.Set(step.Key, step.Value, step.options()...)
 		case step.Op == "create":
@@ -165,6 +182,17 @@ func (s *session) commit(ctx context.Context, c command) (any, error) {
 		default:
 			keys.Check(step.Key, circlet.Entry[any]{ETag: step.If})
 		}
+		if err != nil && !errors.Is(err, circlet.ErrNotFound) {
+			return err
+		}
+	}
+	return nil
+}
+
+func (s *session) commit(ctx context.Context, c command) (any, error) {
+	tx := s.client.Transaction()
+	if err := s.addSteps(ctx, tx, c); err != nil {
+		return nil, err
 	}
 	done, err := tx.Commit(ctx, c.options()...)
 	counter := done.Counter(circlet.NewAtomic[any](s.client, c.Bucket), c.Key)
@@ -198,7 +226,7 @@ func (s *session) transfer(ctx context.Context, c command) (balances [2]float64,
 }
 
 func (s *session) perform(c command) (any, error) {
-	ctx, ttl := s.ctx, time.Duration(c.TTL)*time.Second
+	ctx, ttl := s.ctx, c.ttl()
 	if c.Deadline > 0 {
 		var cancel func()
 		ctx, cancel = context.WithTimeout(ctx, time.Duration(c.Deadline*float64(time.Second)))
@@ -372,6 +400,8 @@ func (s *session) perform(c command) (any, error) {
 		return nil, s.lock(c.Key).SetValue(ctx, text)
 	case "commit":
 		return s.commit(ctx, c)
+	case "transact":
+		return nil, s.client.Transact(ctx, func(tx *circlet.Transaction) error { return s.addSteps(ctx, tx, c) })
 	case "snapshot":
 		entries, reads := make([]circlet.Entry[any], len(c.Keys)), []circlet.Read{}
 		for i, key := range c.Keys {

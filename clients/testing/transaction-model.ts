@@ -1,0 +1,145 @@
+import type { Prng } from '@circlet/shared/prng.ts';
+import type { Step } from './driver.ts';
+
+/** A string that begins with `#` stands for a number with these digits. */
+type Value = number | Readonly<Record<string, unknown>>;
+
+export interface Item {
+  readonly value: Value;
+  /** In seconds, or 0 if it never expires. */
+  readonly ttl: number;
+  /** It still has the content type and the metadata with which the case began. */
+  readonly hasLabels: boolean;
+}
+
+export type Items = Record<string, Item | undefined>;
+
+export const textOf = (value: unknown): string => JSON.stringify(value).replaceAll(/"#(.*?)"/g, '$1');
+export const valueOf = (text: string): Value => JSON.parse(text.replaceAll(/\d{16,}|\d+\.\d+/g, '"#$&"'));
+
+const isPatch = ({ op }: Step): boolean => op === 'patch' || op === 'increment';
+const isWrite = ({ op }: Step): boolean => op !== 'get' && op !== 'check';
+
+/** Runs steps one after another, as the manual describes the calls of a handle. */
+export class Model {
+  readonly before: Items;
+  readonly items: Items;
+  readonly steps: Step[] = [];
+  /** The result of the last get. */
+  read: Value | undefined;
+  readonly #refusals = new Set<string>();
+  readonly #bucketTtl: number;
+
+  constructor(before: Items, bucketTtl: number) {
+    this.before = before;
+    this.items = { ...before };
+    this.#bucketTtl = bucketTtl;
+  }
+
+  /** The codes with which the transaction may fail. If there is one, it must fail. */
+  get refusals(): string[] {
+    const isInvalid = Object.keys(this.before).some((key) => this.#fitsNoOperation(key));
+    return [...this.#refusals, ...(isInvalid ? ['invalid_parameter'] : [])];
+  }
+
+  stepsOf(key: string): Step[] {
+    return this.steps.filter((step) => step.key === key);
+  }
+
+  run(step: Step): void {
+    const { op, key } = step;
+    const old = this.items[key];
+    const read = this.read as Record<string, unknown>;
+    const value = (
+      step.copy ? { whole: read, nested: { inner: read }, id: { ref: read['id'] } }[step.copy] : step.value
+    ) as Value;
+    const ttl = this.#ttlAfter(old?.ttl, step);
+    const hasLabels = old?.hasLabels ?? false;
+    const require = (holds: boolean, code: string) => holds || this.#refusals.add(code);
+    if (op === 'get') {
+      require(!this.stepsOf(key).some(isPatch), 'invalid_parameter');
+      this.read = old?.value;
+    } else if (op === 'check')
+      require((this.before[key] !== undefined) === (step.if === 'exists'), 'precondition_failed');
+    else if (op === 'delete') this.items[key] = undefined;
+    else if (op === 'increment') {
+      const sum = Number(old?.value ?? 0) + Number(value);
+      require(typeof old?.value !== 'object', 'wrong_type');
+      require(sum <= (step.max ?? sum), 'out_of_range');
+      this.items[key] = { value: sum, ttl, hasLabels };
+    } else if (op === 'patch') {
+      const fields = (old?.value ?? {}) as { n?: number };
+      require(typeof fields === 'object', 'wrong_type');
+      this.items[key] = { value: { ...fields, field: value, n: (fields.n ?? 0) + 1 }, ttl, hasLabels };
+    } else {
+      require(op === 'set' || old === undefined, 'precondition_failed');
+      // A set after a get is an update.
+      this.items[key] = {
+        value,
+        ttl,
+        hasLabels: hasLabels && this.stepsOf(key).some((each) => each.op === 'get'),
+      };
+    }
+    this.steps.push(step);
+  }
+
+  /** `old` is undefined for a key without a value. */
+  #ttlAfter(old: number | undefined, step: Step): number {
+    if (old === undefined || !(step.keepTtl || isPatch(step))) return step.ttl ?? this.#bucketTtl;
+    return old || (step.keepTtl && step.ttl) || 0;
+  }
+
+  /** An operation is a patch or is none, and names only one TTL. */
+  #fitsNoOperation(key: string): boolean {
+    const steps = this.stepsOf(key);
+    const writes = steps.filter(isWrite);
+    if (writes.some(isPatch) && !writes.every(isPatch)) return true;
+    const isKnown =
+      steps[0]?.op === 'get' || steps.some(({ op }) => op === 'check') || writes[0]?.op === 'create';
+    const [ifNew, ifLasting] = [undefined, 0].map((start) =>
+      writes.reduce((ttl, step) => (step.op === 'delete' ? undefined : this.#ttlAfter(ttl, step)), start),
+    );
+    return !isKnown && Boolean(ifLasting) && ifNew !== ifLasting;
+  }
+}
+
+const KEYS = 12;
+const STEPS = 48;
+
+/** Draws a state and steps. Unless they `mayFail`, it leaves out each step that would make the transaction fail. */
+export function drawCase(random: Prng, bucketTtl: number, isTransact: boolean, mayFail: boolean): Model {
+  const pick = <T>(...choices: T[]): T => choices[random.u32() % choices.length] as T;
+  const keys = Array.from({ length: KEYS }, (_, at) => `k${at}`);
+  const before: Items = {};
+  for (const [at, key] of keys.entries()) {
+    const record = { id: `#${10 + at}34567890123456789`, rate: '#2.0', n: at };
+    const item = { value: pick<Value>(at, record, record), ttl: pick(0, 5000), hasLabels: true };
+    before[key] = pick(item, item, undefined);
+  }
+  let model = new Model(before, bucketTtl);
+  for (let count = 0; count < STEPS; count++) {
+    const key = pick(...keys);
+    const op = pick<Step['op']>('set', 'set', 'create', 'delete', 'increment', 'patch', 'get', 'check');
+    const hasId = typeof model.read === 'object' && 'id' in model.read;
+    const copy = hasId && op !== 'increment' ? pick(undefined, 'whole', 'nested', 'id') : undefined;
+    const step = {
+      op,
+      key,
+      ...(op === 'check' && { if: pick('exists', 'absent') }),
+      ...(op === 'increment' && { max: pick(undefined, 20) }),
+      ...(!['get', 'check', 'delete'].includes(op) && {
+        value: op === 'increment' ? count % 9 : { n: count },
+        copy,
+        ttl: pick(undefined, undefined, 0, 1000, 3000),
+        keepTtl: pick(true, true, undefined),
+      }),
+    } as Step;
+    // An entry shows what is stored, and not the steps so far.
+    if (op === 'get' && !isTransact && model.stepsOf(key).some(isWrite)) continue;
+    const next = new Model(before, bucketTtl);
+    for (const each of [...model.steps, step]) next.run(each);
+    if (next.refusals.length === 0) model = next;
+    else if (mayFail && random.next() < 0.2) return next;
+  }
+  return model;
+}
