@@ -5,7 +5,6 @@ import { clusterForFile, proxyTo } from '@circlet/cluster/testing/fixtures.ts';
 import { TRIES_ALL } from '@circlet/shared/testing/cases.ts';
 import { type Circlet, connect } from 'circlet/client';
 import { expect, it } from 'vitest';
-import { runJobs } from './jobs.ts';
 import { assignLogin } from './logins.ts';
 import { placeOrder } from './orders.ts';
 import { secondsToWait } from './rate-limit.ts';
@@ -74,23 +73,4 @@ it('a rate limit admits requests again after its window, also if its first calle
   await interrupt(proxy, 'a crash after', 1, () => secondsToWait(clientAt(proxy.url), 'bob', 1, 1));
   expect(proxy.forwarded).toBe(1);
   await expect.poll(() => secondsToWait(clientAt(cluster.url), 'bob', 1, 1)).toBe(0);
-});
-
-function newWorker(run: (job: number) => Promise<void>) {
-  const circlet = connect({ url: cluster.url });
-  return runJobs(circlet.atomic<number>('jobs'), circlet.atomic('job-locks'), run);
-}
-
-it('four workers run each job once, and a job that failed runs again', async () => {
-  const numbers = Array.from({ length: 20 }, (_, n) => n);
-  const circlet = connect({ url: cluster.url });
-  await circlet.atomic('jobs').setMany(numbers.map((n) => [`job-${n}`, n] as const));
-  await expect(newWorker(() => Promise.reject(new Error('failed')))).rejects.toHaveProperty(
-    'errors.length',
-    20,
-  );
-  const ran: number[] = [];
-  const work = () => newWorker(async (n) => void ran.push(n));
-  await Promise.all([work(), work(), work(), work()]);
-  expect(ran.toSorted((a, b) => a - b)).toEqual(numbers);
 });

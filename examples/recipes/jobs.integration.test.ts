@@ -1,0 +1,106 @@
+import { spawn } from 'node:child_process';
+import { randomUUID } from 'node:crypto';
+import { once } from 'node:events';
+import { join } from 'node:path';
+import { drop, loseResponse, respond } from '@circlet/cluster/testing/fault-proxy.ts';
+import { clusterForFile, proxyTo } from '@circlet/cluster/testing/fixtures.ts';
+import { connect } from 'circlet/client';
+import { expect, it, onTestFinished } from 'vitest';
+import { all, range } from '../../client/testing/helpers.ts';
+import { type Job, job, work } from './jobs.ts';
+
+const cluster = await clusterForFile();
+const circlet = connect({ url: cluster.url });
+
+function setUp() {
+  const jobs = circlet.atomic<Job<number>>(randomUUID());
+  const runs: { body: number; tries: number; at: number }[] = [];
+  const errors: unknown[] = [];
+  const stop = new AbortController();
+  onTestFinished(() => stop.abort());
+  const start = ({ url = cluster.url, leaseMs = 600_000, run = async (_tries: number) => {} } = {}) =>
+    work<number>(
+      connect({ url, retry: false }).atomic(jobs.name),
+      (body, tries) => {
+        runs.push({ body, tries, at: Date.now() });
+        return run(tries);
+      },
+      stop.signal,
+      { leaseMs, retryMs: 100, onError: (error) => void errors.push(error) },
+    );
+  const untilEmpty = () => expect.poll(() => all(jobs.keys()), { timeout: 60_000 }).toEqual([]);
+  return { jobs, runs, errors, stop, start, untilEmpty };
+}
+
+it('three workers run each job once and none early, and a refused transaction enqueues nothing', async () => {
+  const { jobs, runs, errors, start, untilEmpty } = setUp();
+  const stock = circlet.atomic<number>(randomUUID());
+  await stock.set('tea', 20);
+  const wanted = range(22).map((n) => job(n, n * 100));
+  for (const [n, each] of wanted.entries()) {
+    if (n === 10) for (const _ of range(3)) void start();
+    const order = circlet.transaction().create(jobs, `${n}`, each).increment(stock, 'tea', -1, { min: 0 });
+    if (n < 20) await order.commit();
+    else await expect(order.commit()).rejects.toMatchObject({ code: 'out_of_range' });
+  }
+  await untilEmpty();
+  expect(runs.map(({ body }) => body).toSorted((a, b) => a - b)).toEqual(range(20));
+  expect(runs.filter(({ body, at }) => at < Number(wanted[body]?.dueAt))).toEqual([]);
+  expect(errors).toEqual([]);
+});
+
+it('a job that fails runs again, after a wait that doubles', async () => {
+  const { jobs, runs, errors, start, untilEmpty } = setUp();
+  await jobs.create('a', job(1));
+  void start({ run: async (tries) => (tries < 4 ? await Promise.reject(new Error('down')) : undefined) });
+  await untilEmpty();
+  expect(runs.map(({ tries }) => tries)).toEqual([1, 2, 3, 4]);
+  expect(Number(runs[3]?.at) - Number(runs[2]?.at)).toBeGreaterThanOrEqual(400);
+  expect(errors).toHaveLength(3);
+});
+
+it('the job of a killed worker runs again when its lease has ended', async () => {
+  const { jobs, runs, start, untilEmpty } = setUp();
+  await jobs.create('a', job(7));
+  const program = join(import.meta.dirname, 'testing/stuck-worker.ts');
+  const worker = spawn(process.execPath, [program, cluster.url, jobs.name], {
+    stdio: ['ignore', 'pipe', 'inherit'],
+  });
+  onTestFinished(() => void worker.kill('SIGKILL'));
+  expect(String(await once(worker.stdout, 'data'))).toContain('7');
+  worker.kill('SIGKILL');
+  await once(worker, 'exit');
+  const claimed = await jobs.get('a');
+  void start();
+  await untilEmpty();
+  expect(runs).toMatchObject([{ body: 7, tries: expect.toSatisfy((tries) => tries > 1) }]);
+  expect(runs[0]?.at).toBeGreaterThanOrEqual(Number(claimed?.dueAt));
+});
+
+it.each([
+  ['never arrives', drop],
+  ['loses its response', loseResponse],
+])('a job runs although its claim %s', async (_how, fault) => {
+  const { jobs, runs, errors, start, untilEmpty } = setUp();
+  const proxy = await proxyTo(cluster.url);
+  proxy.relay = (chunks) => chunks;
+  proxy.failNext('PUT', fault);
+  await jobs.create('a', job(1));
+  void start({ url: proxy.url, leaseMs: 1_000 });
+  await untilEmpty();
+  expect(runs[0]).toMatchObject({ body: 1 });
+  expect(errors).toMatchObject([{ outcome: 'unknown' }]);
+});
+
+it('a worker that is stopped finishes the job that it has begun', async () => {
+  const { jobs, stop, start } = setUp();
+  await jobs.create('a', job(1));
+  await start({ run: async () => stop.abort() });
+  expect(await jobs.has('a')).toBe(false);
+});
+
+it('a worker whose watch is refused ends with that error', async () => {
+  const proxy = await proxyTo(cluster.url);
+  proxy.fault = () => respond(403, { code: 'forbidden' });
+  await expect(setUp().start({ url: proxy.url })).rejects.toMatchObject({ status: 403 });
+});
