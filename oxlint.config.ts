@@ -149,6 +149,8 @@ export default defineConfig({
       rules: forbidImports(...ladder('cli', 'shared')),
     },
     // An overlay holds the servers' secrets file. The commands load this folder on demand.
+    // The stored form of a lock is fixed, and has one definition.
+    { files: ['cli/src/support/locks.ts'], rules: forbidImports(...ladder('cli', 'shared')) },
     { files: ['cli/src/kubernetes/*.ts'], rules: forbidImports(...ladder('cli', 'shared')) },
     // Reading a backup without a cluster needs the servers' formats. The commands load this folder on demand.
     {

@@ -17,6 +17,7 @@ import {
   stdoutIsTerminal,
   writeData,
 } from '../output/terminal.ts';
+import { isGrantedLock, leftOutLocks } from '../support/locks.ts';
 import { checkedBucket } from '../support/name-checks.ts';
 import { withRetry } from '../support/with-retry.ts';
 import { addPagesOptions, eachPage, exitFor, type PagesOptions } from '../support/pages.ts';
@@ -50,7 +51,7 @@ export function addExport(program: Command): void {
     .description(
       'Write all keys of a bucket as NDJSON, to stdout or a file: one line for each key, with its value, content type, ' +
         'metadata, expiry and siblings. "circlet import BUCKET FILE" stores exactly that again, unless it has expired. ' +
-        'The atomic keys follow the ordinary ones; an import gives them new revisions.',
+        'The atomic keys follow the ordinary ones; an import gives them new revisions. Locks are left out.',
     )
     .argument('[bucket]')
     .option('--all', 'export every bucket with its properties, for "circlet import --all FILE"')
@@ -124,6 +125,7 @@ async function exportAll(source: Source, catalog: Catalog, options: Options): Pr
   await using out = options.file === undefined ? undefined : await openOutputFile(options.file);
   let settled = 0;
   let atomicKeys = 0;
+  let locks = 0;
   let position = 0;
   let concurrent = 0;
   let partial = 0;
@@ -156,7 +158,9 @@ async function exportAll(source: Source, catalog: Catalog, options: Options): Pr
     partial += objects.filter(({ omitted }) => omitted > 0).length;
   };
   const writeAtomic = async (bucket: string, objects: readonly KeyedObject[]): Promise<void> => {
-    const lines = objects.flatMap(({ key, siblings, revision }) =>
+    const data = objects.filter(({ siblings }) => !siblings.some(isGrantedLock));
+    locks += objects.length - data.length;
+    const lines = data.flatMap(({ key, siblings, revision }) =>
       siblings.map((only) => atomicExportLine(key, dated(only), revision)),
     );
     await writeKeys(bucket, lines);
@@ -210,12 +214,13 @@ async function exportAll(source: Source, catalog: Catalog, options: Options): Pr
     say(
       `exported ${plural(settled, 'key')}${atomicKeys > 0 ? ` (${formatCount(atomicKeys)} atomic)` : ''}${scope}`,
     );
+  if (locks > 0) sayWarning(leftOutLocks(locks));
   const expired = source.expired?.() ?? 0;
   if (expired > 0)
     sayWarning(
       `left out ${plural(expired, 'value that has', 'values that have')} expired since the backup, which knows of no later renewal. To recover such values, export with --as-of-backup and import with --restart-ttls.`,
     );
-  else if (settled === 0 && options.all !== true && options.fromBackup !== undefined)
+  else if (settled + locks === 0 && options.all !== true && options.fromBackup !== undefined)
     sayWarning('the backup has no such keys: check the name of the bucket, and the prefix.');
   if (concurrent > 0)
     sayWarning(`${plural(concurrent, 'key')} had several concurrent values: they are under "siblings"`);

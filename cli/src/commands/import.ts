@@ -6,7 +6,7 @@ import { type Command, Option } from 'commander';
 import { EXIT, type ExitCode } from '../output/exit-codes.ts';
 import { Failure, explain, usageFailure } from '../output/failure.ts';
 import { formatCount, plural } from '../output/human.ts';
-import { EXISTS } from '../import/atomic-sender.ts';
+import { EXISTS, LOCKED } from '../import/atomic-sender.ts';
 import { Destinations } from '../import/destinations.ts';
 import { checkMayRestore, type RestoredProperties, restoreProperties } from '../import/properties.ts';
 import { showProgress } from '../import/report/display.ts';
@@ -351,7 +351,13 @@ function conclude(
         `${plural(existing, 'atomic key')} already had another value. Run it with --replace to overwrite such values, or with --if-absent to keep them.`,
       );
     }
-    const failed = tally.failed - superseded - existing;
+    const locked = tally.failures.get(LOCKED) ?? 0;
+    if (locked > 0) {
+      sayError(
+        `${plural(locked, 'atomic key is', 'atomic keys are')} held as ${locked === 1 ? 'a lock' : 'locks'} now, and no import overwrites a lock. If the data belongs there, stop the programs that take such locks, and run the import again.`,
+      );
+    }
+    const failed = tally.failed - superseded - existing - locked;
     if (failed === 0) return EXIT.failure;
     const advice = adviceFor(failed, tally);
     sayError(

@@ -2,6 +2,7 @@ import { abortError } from '@circlet/client/errors.ts';
 import { isTransient } from '@circlet/client/final-refusal.ts';
 import { CircletError } from '@circlet/client/index.ts';
 import { codeOf } from '../support/client-results.ts';
+import { isGrantedLock } from '../support/locks.ts';
 import { isInterruption, withRetry } from '../support/with-retry.ts';
 import { Batches, operationBytes, OPERATIONS_BYTES_MAX } from './batches.ts';
 import { unexpired } from './expiry.ts';
@@ -132,6 +133,8 @@ export class Importer {
       } else if (item === undefined) {
         tally.recordFailure('malformed');
         this.#options.onFailed(record, undefined);
+      } else if (item.record.atomic !== undefined && putsOf(item.record).some(isGrantedLock)) {
+        tally.locks++;
       } else {
         this.#unsettled.add(record.number);
         if (this.#options.inOrder === true) {
@@ -214,8 +217,8 @@ export class Importer {
       const result = results[i];
       if (typeof result === 'string') {
         succeeded = true;
-        if (result !== 'stored') tally[result]++;
-        if (result !== 'present') {
+        if (result !== 'stored') tally[result === 'lock' ? 'locks' : result]++;
+        if (result !== 'present' && result !== 'lock') {
           tally.stored++;
           tally.bytes += valueBytes(item.record);
           this.#options.onStored?.(item.record);

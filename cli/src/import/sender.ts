@@ -21,9 +21,9 @@ export interface Item {
 
 /**
  * `unchanged`: a read found the record there, and nothing was written. `unchecked`: it was acknowledged, but may be a
- * repeat of a value that has expired, and the token may not read it.
+ * repeat of a value that has expired, and the token may not read it. `lock`: it is a lock, and was left out.
  */
-export type SendResult = 'stored' | 'unchanged' | 'unchecked' | 'present' | CircletError;
+export type SendResult = 'stored' | 'unchanged' | 'unchecked' | 'present' | 'lock' | CircletError;
 
 /** Stores a unit of work: a result for each item in order, or throws for all of them. It may be repeated. */
 export type Send = (items: readonly Item[]) => Promise<SendResult[]>;

@@ -19,6 +19,7 @@ export interface Report {
   readonly alreadyThere: number | null;
   readonly expired: number;
   readonly expiredValues: number;
+  readonly locks: number;
   readonly failed: number;
   readonly skipped: number;
   readonly unsettled: number;
@@ -60,6 +61,7 @@ export function reportOf(facts: {
     alreadyThere: facts.ifAbsent ? tally.present : null,
     expired: tally.expired,
     expiredValues: tally.expiredValues,
+    locks: tally.locks,
     failed: tally.failed,
     skipped: tally.skipped,
     unsettled: facts.unsettled,
@@ -93,6 +95,7 @@ export function formatReport(report: Report, mode: Mode = {}): string {
     ['failed', formatCount(report.failed) + listed(report.failures)],
   ];
   if (report.expired > 0) rows.push(['expired', `${formatCount(report.expired)} left out`]);
+  if (report.locks > 0) rows.push(['locks', `${formatCount(report.locks)} left out`]);
   if (report.skipped > 0) rows.push(['skipped', formatCount(report.skipped)]);
   if (report.unsettled > 0)
     rows.push([

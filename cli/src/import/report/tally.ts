@@ -18,6 +18,8 @@ export class Tally {
   expired = 0;
   /** Their values, and the expired siblings of other records. */
   expiredValues = 0;
+  /** Records that were left out because they are locks. */
+  locks = 0;
   failed = 0;
   /** Failed records whose error may pass, so that another run can store them as they are. */
   retryable = 0;
@@ -38,7 +40,7 @@ export class Tally {
   readonly latency = createHistogram({ highest: 10 * 60_000_000, figures: 3 });
 
   get settled(): number {
-    return this.skipped + this.stored + this.present + this.expired + this.failed;
+    return this.skipped + this.stored + this.present + this.expired + this.locks + this.failed;
   }
 
   recordSuccess(latencyMs: number): void {

@@ -1,6 +1,7 @@
 import type { RawClient } from '@circlet/client/index.ts';
 import { reasonOf } from '../../output/failure.ts';
 import { formatCount, plural } from '../../output/human.ts';
+import { leftOutLocks } from '../../support/locks.ts';
 import type { Destination, Destinations } from '../destinations.ts';
 import { lostWithValueAlone } from '../read/export-line.ts';
 import { type AnyRecord, hasSiblings, type ImportRecord, putsOf } from '../read/record.ts';
@@ -94,6 +95,7 @@ export class Warnings {
       this.#droppedFields(),
       tally.expiredValues > 0 &&
         `left out ${plural(tally.expiredValues, 'value that has', 'values that have')} expired. --restart-ttls stores those that have a "ttlSeconds", with that much time.`,
+      tally.locks > 0 && leftOutLocks(tally.locks),
       this.#withTtlAlone > 0 &&
         !restartTtls &&
         `the TTL of ${plural(this.#withTtlAlone, 'value')} began again, because the export has no "expiresAt". A value that has expired since the export is valid again.`,
