@@ -7,6 +7,7 @@ interface Cluster {
   readonly size?: number;
   readonly replicas?: number;
   readonly dead?: readonly number[];
+  /** m1 is out of service. */
   readonly isTainted?: boolean;
   /** By ordinal. Null is a pod without a machine. */
   readonly machines?: Readonly<Record<number, string | null>>;
@@ -30,7 +31,7 @@ function objectsOf(i: number, { dead = [1], machines, isTainted, tie = 'kubernet
   const nodeSelectorTerms = [{ matchExpressions: [{ key: tie, operator: 'In', values: [`m${i}`] }] }];
   const ready = { conditions: [{ type: 'Ready', status: dead.includes(i) ? 'Unknown' : 'True' }] };
   const pending = { conditions: [{ reason: 'Unschedulable', message: '0/3 nodes are available.' }] };
-  const taints = isTainted === true && dead.includes(i) ? [{ key: OUT_OF_SERVICE }] : [];
+  const taints = isTainted === true && i === 1 ? [{ key: OUT_OF_SERVICE }] : [];
   const volume = {
     claimRef: { uid: `data-storage-${i}` },
     nodeAffinity: { required: { nodeSelectorTerms } },
@@ -45,8 +46,7 @@ function objectsOf(i: number, { dead = [1], machines, isTainted, tie = 'kubernet
   ];
 }
 
-/** Returns the reason against a plan, or its steps with what each acts on. */
-function plan(cluster: Cluster, request: Partial<Request> = {}): string {
+function planOf(cluster: Cluster, request: Partial<Request> = {}) {
   const { size = 3, replicas = size, dead = [1], lacksQuorums = false } = cluster;
   const ordinals = Array.from({ length: size }, (_, i) => i);
   const annotations = { [SHRINK]: JSON.stringify(cluster.shrink) };
@@ -60,10 +60,12 @@ function plan(cluster: Cluster, request: Partial<Request> = {}): string {
       status: dead.includes(i) ? 'down' : 'alive',
       ...cluster.members?.[i],
     }));
-  const result = planFor(
-    { ...workload, members, replicas: 3, lacksQuorums },
-    { pods: ['storage-1'], ...request },
-  );
+  return planFor({ ...workload, members, replicas: 3, lacksQuorums }, { pods: ['storage-1'], ...request });
+}
+
+/** Returns the reason against a plan, or its steps with what each acts on. */
+function plan(cluster: Cluster, request: Partial<Request> = {}): string {
+  const result = planOf(cluster, request);
   if (result.kind !== 'steps') return `${result.kind}: ${result.why}`;
   return result.steps.map(({ kind, text }) => [kind, ...(text.match(/\d/g) ?? [])].join(' ')).join(', ');
 }
@@ -145,4 +147,16 @@ it.each<[string, Cluster, Partial<Request>, Partial<Request>]>([
 ])('the advice "%s" leads to a plan', (advice, cluster, refused, advised) => {
   expect(plan(cluster, refused)).toContain(advice);
   expect(plan(cluster, advised)).toContain('discard');
+});
+
+const REPAIRED = { dead: [], members: { 1: { status: 'down' } } } as const;
+
+it.each<[string, Cluster, boolean]>([
+  ['is still dead', {}, true],
+  ['is Ready again', { ...REPAIRED, ...ZONAL }, false],
+  ['is Ready again, with the local volume', REPAIRED, false],
+])('a pod without a machine is told how to remove the taint of one that %s', (_, cluster, asksForMachine) => {
+  const said = JSON.stringify(planOf({ ...cluster, isTainted: true, machines: { 1: null } }));
+  expect(said).toContain(`kubectl taint node m1 ${OUT_OF_SERVICE}-`);
+  expect(said.includes('Add one')).toBe(asksForMachine);
 });

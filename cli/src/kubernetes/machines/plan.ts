@@ -1,6 +1,14 @@
 import { isDeepStrictEqual } from 'node:util';
 import type { NodeInfo } from '@circlet/client/index.ts';
-import { type Claim, ordinalOf, type Pod, type Shrink, type Workload } from './workload.ts';
+import {
+  type Claim,
+  type Machine,
+  ordinalOf,
+  OUT_OF_SERVICE,
+  type Pod,
+  type Shrink,
+  type Workload,
+} from './workload.ts';
 
 export type Member = Pick<NodeInfo, 'name' | 'state' | 'status' | 'removed' | 'jobs'>;
 
@@ -196,8 +204,20 @@ function delayOf(situation: Situation, target: Target): string {
   const shrinkHelps = isUnremoved(target)
     ? survivorsOf(situation, [target]).length >= situation.replicas
     : situation.shrink === undefined && leavesEnough(situation, [target], situation.size - 1);
-  const reason = pod.unschedulable.replace(/\. (no new claims|preemption).*|\.$/s, '');
-  return `no machine can take ${name} (${reason}). Add one, and the pod goes on by itself${shrinkHelps ? ', or run this again with --shrink' : ''}`;
+  const tainted = situation.machines.filter(({ isOutOfService }) => isOutOfService);
+  const repaired = tainted.filter(({ isReady }) => isReady);
+  // The scheduler's further sentences are about preemption.
+  const [reason] = `${pod.unschedulable} `.split('. ');
+  const adding = `Add one, and the pod goes on by itself${shrinkHelps ? ', or run this again with --shrink' : ''}`;
+  const remedies =
+    repaired.length > 0 ? repaired.map(adviceOnTaint) : [adding, ...tainted.map(adviceOnTaint)];
+  return [`no machine can take ${name} (${reason})`, ...remedies].join('. ');
+}
+
+/** Kubernetes never removes the taint, and its scheduler does not name it. Only the operator knows that a repair is done. */
+export function adviceOnTaint({ name, isReady }: Machine): string {
+  const state = isReady ? 'is Ready, but still out of service. If' : 'is out of service. When';
+  return `The machine ${name} ${state} it is repaired, run "kubectl taint node ${name} ${OUT_OF_SERVICE}-"`;
 }
 
 function refusalOf(situation: Situation, target: Target, request: Request): string | undefined {
@@ -214,9 +234,11 @@ function refusalOf(situation: Situation, target: Target, request: Request): stri
   );
   if (occupant !== undefined)
     return `the volume of ${name} is intact, but ${occupant.name}, which is no member, has the machine that it needs. Run: kubectl -n ${namespace} delete pod ${occupant.name}`;
-  return claim.isLocal && claim.reach.length > 0 && pod?.unschedulable !== undefined
+  if (!claim.isLocal || claim.reach.length === 0 || pod?.unschedulable === undefined) return undefined;
+  const tainted = situation.machines.find((each) => each.isOutOfService && claim.reach.includes(each.name));
+  return tainted === undefined
     ? `the volume of ${name} is on ${claim.reach.join(', ')}, which is Ready. To see what keeps the pod from it, run: kubectl -n ${namespace} describe pod ${name}`
-    : undefined;
+    : `the volume of ${name} is intact. ${adviceOnTaint(tainted)}`;
 }
 
 /** Returns why the cluster cannot do without the dead members' disks. */
