@@ -28,8 +28,12 @@ export function createFiles(directory: string, files: Files, isSecret: (path: st
 }
 
 export function readText(path: string): string {
+  return readBytes(path).toString();
+}
+
+export function readBytes(path: string): Buffer {
   try {
-    return readFileSync(path, 'utf8');
+    return readFileSync(path);
   } catch (error) {
     throw fileFailure(`read ${path}`, error);
   }

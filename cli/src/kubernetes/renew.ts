@@ -14,7 +14,6 @@ import {
   innerCertificates,
 } from './certificates.ts';
 import { parseHost } from './choices.ts';
-import { generatedBy } from './cluster/generators.ts';
 import { readText } from './files.ts';
 import { changeSecrets } from './open-secrets.ts';
 import { whyNoPem } from './pem.ts';
@@ -29,9 +28,6 @@ interface Pair {
 
 /** One command issues all of its certificates within this time. */
 const ISSUING_MS_MAX = 60_000;
-
-/** A host in the patch that `init` writes for the Ingress, on one line or on several. */
-const INGRESS_HOST = /^[^#\n]*path: +\/spec\/tls\/0\/hosts\/[\d-]+,?\s+value: +["']?([\w.*-]+)/gm;
 
 /** `circlet kubernetes renew`: issues the certificates again for the same keys, and returns the next commands. */
 export function renewCertificates(directory: string, newHost: string | undefined): Promise<string[]> {
@@ -59,15 +55,15 @@ export function replaceIngressCertificate(
     store.change(files);
     // Otherwise the next apply would put the old certificate back.
     const folder = new SecretsFolder(directory);
-    if (generatedBy(folder.kustomization, 'secretGenerator').includes(INGRESS_SECRET)) folder.change(files);
+    if (folder.kustomization.generatedBy('secretGenerator').includes(INGRESS_SECRET)) folder.change(files);
     say(`${store.path(certificateName)} is valid until ${dayOf(certificate)}.`);
     return applyCommands(store, []);
   });
 }
 
 function checkHosts(store: SecretStore, certificate: X509Certificate, path: string): void {
-  const file = join(store.directory, 'kustomization.yaml');
-  const hosts = Array.from(store.kustomization.matchAll(INGRESS_HOST), ([, host = '']) => host);
+  const file = store.kustomization.path;
+  const hosts = store.kustomization.patchedAt('/spec/tls/0/hosts').map(String);
   // Browsers and Go ignore the subject's common name.
   const uncovered = hosts.find((host) => certificate.checkHost(host, { subject: 'never' }) === undefined);
   const names = certificate.subjectAltName?.replaceAll('DNS:', '');

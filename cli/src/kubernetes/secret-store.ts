@@ -4,7 +4,7 @@ import { parseJsonText } from '@circlet/api/json-text.ts';
 import { EXIT } from '../output/exit-codes.ts';
 import { Failure } from '../output/failure.ts';
 import { shellWord } from '../output/shell.ts';
-import { readText } from './files.ts';
+import { Kustomization } from './kustomization.ts';
 import { UPSTREAM } from './upstream.ts';
 
 /** New texts by path below secrets/. Null deletes the file. */
@@ -15,17 +15,14 @@ export abstract class SecretStore {
   /** The overlay. */
   readonly directory: string;
   readonly namespace: string;
-  readonly kustomization: string;
+  readonly kustomization: Kustomization;
   /** Whether a change reaches the pods only through `kubectl apply -k`. */
   abstract readonly needsApply: boolean;
 
   constructor(directory: string) {
-    const file = join(directory, 'kustomization.yaml');
     this.directory = directory;
-    this.kustomization = readText(file);
-    const namespace = /^namespace: +["']?([a-z0-9-]+)/m.exec(this.kustomization)?.[1];
-    if (namespace === undefined) throw new Failure(`${file} names no namespace.`, EXIT.failure);
-    this.namespace = namespace;
+    this.kustomization = Kustomization.read(directory);
+    this.namespace = this.kustomization.namespace;
   }
 
   abstract has(name: string): boolean;

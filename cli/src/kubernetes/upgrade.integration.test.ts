@@ -53,7 +53,21 @@ test('kubernetes upgrade changes a tag that the user chose only with --tag, and 
   expect(tags()).toEqual(['"mine"', '"mine"']);
   await upgrade(directory, '--tag', '2.0');
   expect(tags()).toEqual(['"2.0"', '"2.0"']);
-  edit(file, (text) => text.replace('"2.0"', `"2.0"\n    digest: sha256:${'0'.repeat(64)}`));
-  expect((await upgrade(directory, '--tag', '3.0')).stderr).toContain('are unchanged');
+  edit(file, (text) => text.replace('"2.0"', `"2.0"\n    # Pinned.\n    digest: sha256:${'0'.repeat(64)}`));
+  expect((await upgrade(directory, '--tag', '3.0')).stderr).toContain('a digest pins');
   expect(tags()).toEqual(['"2.0"', '"2.0"']);
 });
+
+test.each([['upgrade'], ['renew'], ['grant', 'shop', '--bucket', 'carts'], ['rotate', 'nkeys'], ['recover']])(
+  'kubernetes %s names the line of invalid YAML, and changes no file',
+  async (command, ...args) => {
+    const directory = await newOverlay();
+    edit(join(directory, 'kustomization.yaml'), (text) => `kind: Mine\n${text}`);
+    const before = filesIn(directory);
+    expect(await callCli(['kubernetes', command, directory, ...args])).toMatchObject({
+      code: 1,
+      stderr: expect.stringMatching(/is not valid YAML.*line 3/),
+    });
+    expect(filesIn(directory)).toEqual(before);
+  },
+);

@@ -1,61 +1,86 @@
 import { existsSync, renameSync, rmSync } from 'node:fs';
-import { join } from 'node:path';
+import { join, posix } from 'node:path';
 import manifest from '../../package.json' with { type: 'json' };
 import { EXIT } from '../output/exit-codes.ts';
 import { Failure, fileFailure } from '../output/failure.ts';
-import { writeOutputFile } from '../output/output-file.ts';
 import { shellWord } from '../output/shell.ts';
 import { say, sayWarning } from '../output/terminal.ts';
 import { parseTag } from './choices.ts';
 import { createFiles, readText } from './files.ts';
+import { Kustomization } from './kustomization.ts';
 import { upgradeSecrets } from './open-secrets.ts';
 import { editedFiles, RECORD, type Release, releaseIn, UPSTREAM, upstreamFiles } from './upstream.ts';
+import { type Edit, valueAt, YamlText } from './yaml/yaml-text.ts';
 
-/** An entry of `images` as `init` and `kustomize edit` write it, unless a digest overrides its tag. */
-const IMAGE_TAG =
-  /(?<=- name: circlet-(?:storage|coordinator)\s+(?:newName: \S+\s+)?newTag: )["']?([\w.-]+)["']?(?=\s|$)(?!\s+digest:)/g;
+const IMAGES = ['circlet-coordinator', 'circlet-storage'];
+const BASE = `${UPSTREAM}/kustomize/base`;
+/** The `minReplicas` of the component "coordinator-hpa". */
+const HPA_REPLICAS_MIN = 6;
 
 /** `circlet kubernetes upgrade`: replaces an overlay's manifests, moves its secrets, and returns the next commands. */
 export async function upgradeOverlay(directory: string, givenTag: string | undefined): Promise<string[]> {
   const tag = parseTag(givenTag ?? manifest.version);
-  const file = join(directory, 'kustomization.yaml');
-  if (!readText(file).includes(`${UPSTREAM}/kustomize/base`))
+  const overlay = Kustomization.read(directory);
+  const file = overlay.path;
+  if (!['resources', 'bases'].some((list) => overlay.listed(list, BASE) !== undefined))
     throw new Failure(`${file} does not come from "circlet kubernetes init".`, EXIT.failure);
   const folder = join(directory, UPSTREAM);
   const earlier = existsSync(folder) ? uneditedRelease(folder) : undefined;
+  const autoscaler = smallAutoscaler(overlay, folder);
+  // A tag that is no release's is the user's choice.
+  const tags = newTags(
+    overlay,
+    tag,
+    (old) => givenTag !== undefined || old === earlier?.version || old === tag,
+  );
+
+  // Each step reads the file again, because moving the secrets changes it.
+  const edit = (edits: readonly Edit[]): Promise<void> => Kustomization.read(directory).with(edits).save();
   await upgradeSecrets(directory);
-  await keepSmallAutoscaler(file, folder);
-  const kustomization = readText(file);
+  if (autoscaler !== undefined) {
+    await edit([autoscaler]);
+    say(`${file} now lists the component autoscaler, because coordinator-hpa needs six coordinators.`);
+  }
   replaceFolder(folder);
   say(`${folder} now has the manifests of Circlet ${manifest.version}.`);
-
-  // A tag that is no release's is the user's choice.
-  const tags = Array.from(kustomization.matchAll(IMAGE_TAG), ([, each]) => each);
-  const isMovable = (each: string | undefined): boolean =>
-    givenTag !== undefined || each === earlier?.version || each === tag;
-  if (tags.length === 2 && tags.every(isMovable)) {
-    await writeOutputFile(file, kustomization.replaceAll(IMAGE_TAG, `"${tag}"`));
+  if (typeof tags === 'string') sayWarning(`the images in ${file} are unchanged, because ${tags}.`);
+  else {
+    await edit(tags);
     say(`Both images have the tag ${tag}. Push them, read the changelog, and run:`);
-  } else {
-    sayWarning(
-      `the images in ${file} are unchanged, because they have a digest or an unknown tag. Set them first, or give --tag.`,
-    );
   }
   return [`kubectl diff -k ${shellWord(directory)}`, `kubectl apply -k ${shellWord(directory)}`];
 }
 
+/** Returns the edits that give both images the tag, or else the reason against them. */
+function newTags(overlay: Kustomization, tag: string, isMovable: (old: unknown) => boolean): Edit[] | string {
+  const edits: Edit[] = [];
+  for (const image of IMAGES) {
+    const entries = overlay.named('images', image);
+    if (entries.some(({ value }) => valueAt(value, 'digest')))
+      return `a digest pins ${image}. Set the images yourself`;
+    const tagged = entries.filter(({ value }) => valueAt(value, 'newTag'));
+    if (tagged.length === 0) return `"images" has no newTag for ${image}. Set the images yourself`;
+    if (!tagged.every(({ value }) => isMovable(valueAt(value, 'newTag'))))
+      return `${image} has an unknown tag. Set the images yourself, or give --tag`;
+    edits.push(...tagged.map(({ index }) => ({ path: ['images', index, 'newTag'], to: tag })));
+  }
+  return edits;
+}
+
 /** Before 0.3.0, "coordinator-hpa" was what "autoscaler" is now. */
-async function keepSmallAutoscaler(file: string, folder: string): Promise<void> {
+function smallAutoscaler(overlay: Kustomization, folder: string): Edit | undefined {
+  const component = overlay.listed('components', 'components/coordinator-hpa');
+  if (component === undefined) return undefined;
   const earlier = join(folder, 'kustomize/components/coordinator-hpa/autoscaler.yaml');
-  const wasSmall = existsSync(earlier) && readText(earlier).includes('minReplicas: 2');
-  const text = readText(file);
+  const wasSmall =
+    existsSync(earlier) &&
+    valueAt(new YamlText(readText(earlier), earlier).value, 'spec', 'minReplicas') === 2;
   // Kubernetes refuses a maximum that is below the component's minimum.
   const isRefused =
-    /^[^#\n]*maxReplicas\W+(value: *)?[1-5]\b/m.test(text) && !/^[^#\n]*minReplicas/m.test(text);
-  const changed = text.replace(/^( *- [\w./]+\/components\/)coordinator-hpa(?=\s|$)/m, '$1autoscaler');
-  if (!(wasSmall || isRefused) || changed === text) return;
-  await writeOutputFile(file, changed);
-  say(`${file} now lists the component autoscaler, because coordinator-hpa needs six coordinators.`);
+    overlay.patchedAt('/spec/maxReplicas').some((most) => Number(most) < HPA_REPLICAS_MIN) &&
+    overlay.patchedAt('/spec/minReplicas').length === 0;
+  if (!wasSmall && !isRefused) return undefined;
+  return { path: ['components', component.index], to: posix.join(String(component.value), '../autoscaler') };
 }
 
 function uneditedRelease(folder: string): Release {

@@ -9,7 +9,6 @@ import { PROGRESS } from '../rotation/progress.ts';
 import { type Changes, jsonText, SecretStore } from '../secret-store.ts';
 import { SecretsFolder } from '../secrets-folder.ts';
 import { GITIGNORE } from '../secrets.ts';
-import { generatedBy } from './generators.ts';
 import {
   type ApiObject,
   Conflict,
@@ -116,7 +115,7 @@ export class ClusterSecrets extends SecretStore {
     const complete = Object.keys(LAYOUT).filter((secret) => filesOf(secret).every((file) => file in files));
     const secrets = Object.fromEntries(complete.map((secret) => [secret, withFiles(secret, {}, files)]));
     this.record({
-      hasGateway: /^ *- .*\/https-gateway\b/m.test(this.kustomization),
+      hasGateway: this.kustomization.hasComponent('https-gateway'),
       files: unmounted(files),
       pending: { id: randomUUID(), secrets, restarts: [] },
     });
@@ -124,7 +123,7 @@ export class ClusterSecrets extends SecretStore {
 
   /** Takes over the Secrets that an apply created. They are recorded first, because each must be created anew. */
   takeOver(): void {
-    const hasGateway = generatedBy(this.kustomization, 'configMapGenerator').includes(GATEWAY_CA);
+    const hasGateway = this.kustomization.generatedBy('configMapGenerator').includes(GATEWAY_CA);
     this.record({ files: {}, hasGateway, pending: { id: randomUUID(), secrets: this.held, restarts: [] } });
     this.reload();
   }
@@ -188,9 +187,9 @@ export class ClusterSecrets extends SecretStore {
 
   /** What runs counts, because no apply accompanies a change. */
   protected override isUpgraded(): boolean {
-    const nats = JSON.stringify(this.named('StatefulSet', 'nats')?.spec ?? {});
+    const nats = this.named('StatefulSet', 'nats')?.spec;
     return this.ofKind('ConfigMap').some(
-      ({ metadata, data = {} }) => 'routes.conf' in data && nats.includes(`"${metadata.name}"`),
+      ({ metadata, data = {} }) => 'routes.conf' in data && mentions(nats, metadata.name),
     );
   }
 
@@ -218,7 +217,7 @@ export class ClusterSecrets extends SecretStore {
 
   /** Returns the version in use of a Secret that the overlay generates. Others, such as cert-manager's, are not ours. */
   private applied(name: string): ApiObject | undefined {
-    if (!generatedBy(this.kustomization, 'secretGenerator').includes(name)) return undefined;
+    if (!this.kustomization.generatedBy('secretGenerator').includes(name)) return undefined;
     const versions = versionsOf(name, this.ofKind('Secret'));
     const inUse = versions.find(({ metadata }) => this.usersOf(metadata.name).length > 0);
     return inUse ?? (versions.length === 1 ? versions[0] : undefined);
@@ -305,6 +304,10 @@ export class ClusterSecrets extends SecretStore {
       [SAVED]: jsonText({ apiVersion: 'v1', kind: 'List', items }),
     });
   }
+}
+
+function mentions(value: unknown, name: string): boolean {
+  return value instanceof Object ? Object.values(value).some((each) => mentions(each, name)) : value === name;
 }
 
 function unmounted(files: Files): Files {

@@ -17,14 +17,13 @@ import {
   tokensIn,
 } from '../tokens.ts';
 import { type ClusterSecrets, GATEWAY_CA, SAVED } from './cluster-secrets.ts';
-import { generatedBy, withoutGenerated } from './generators.ts';
 import { ignoredFiles, warnOfIgnored } from './ignored-files.ts';
 import { decode, kubectlGet } from './kubectl.ts';
 import { CLUSTER_ID, filesOf, withFiles } from './layout.ts';
 
 /** Returns the files that an apply would change in the cluster. */
 export function differingFiles(folder: SecretsFolder, cluster: ClusterSecrets): string[] {
-  return generatedBy(folder.kustomization, 'secretGenerator').flatMap((secret) => {
+  return folder.kustomization.generatedBy('secretGenerator').flatMap((secret) => {
     const data = cluster.held[secret] ?? {};
     // A clone has ca.crt, so removing it would not be the user's choice.
     return filesOf(secret).filter(
@@ -42,14 +41,13 @@ export async function convert(folder: SecretsFolder, cluster: ClusterSecrets): P
   const additions = { ...authorityIn(folder, cluster), ...applicationsOf(folder, cluster) };
   if (Object.keys(additions).length > 0) cluster.change(additions);
 
-  const file = join(folder.directory, 'kustomization.yaml');
   const configMaps = cluster.state?.hasGateway === true ? [GATEWAY_CA] : [];
   const staying = bringsIngressCertificate(folder, cluster) ? INGRESS_SECRET : undefined;
   const moved = Object.keys(cluster.held).filter((secret) => secret !== staying);
-  const text = withoutGenerated(folder.kustomization, 'secretGenerator', moved);
-  await writeOutputFile(file, withoutGenerated(text, 'configMapGenerator', configMaps));
+  const rest = folder.kustomization.withoutGenerated('secretGenerator', moved);
+  await rest.withoutGenerated('configMapGenerator', configMaps).save();
   // Otherwise an edit of these files, or an earlier release's "revoke", would seem to succeed.
-  const unused = ignoredFiles(folder, text).filter((name) => cluster.has(name));
+  const unused = ignoredFiles(folder, rest).filter((name) => cluster.has(name));
   folder.change(
     Object.fromEntries(
       unused.flatMap((name) => [
@@ -60,7 +58,7 @@ export async function convert(folder: SecretsFolder, cluster: ClusterSecrets): P
   );
   await writeOutputFile(join(folder.directory, CLUSTER_ID), `${cluster.id}\n`);
   warnOfIgnored(folder, cluster, unused, 'unused/');
-  if (text === folder.kustomization) return;
+  if (rest === folder.kustomization) return;
   say(
     `The cluster now keeps the secrets. Commit ${folder.directory}. Its next apply restarts the pods in turn.`,
   );

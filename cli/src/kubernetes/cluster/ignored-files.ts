@@ -2,14 +2,14 @@ import { isDeepStrictEqual } from 'node:util';
 import { shellWord } from '../../output/shell.ts';
 import { sayWarning } from '../../output/terminal.ts';
 import { INGRESS_FILES } from '../certificates.ts';
+import type { Kustomization } from '../kustomization.ts';
 import type { SecretsFolder } from '../secrets-folder.ts';
 import { type ClusterSecrets, HANDED_OUT } from './cluster-secrets.ts';
-import { generatedBy } from './generators.ts';
 import { FILES, filesOf, S3_ENV, secretWith, withFiles } from './layout.ts';
 
 /** Returns the files in secrets/ that look like a Secret's, but that no apply of `kustomization` reads. */
-export function ignoredFiles(folder: SecretsFolder, kustomization: string): string[] {
-  const read = [...HANDED_OUT, ...generatedBy(kustomization, 'secretGenerator').flatMap(filesOf)];
+export function ignoredFiles(folder: SecretsFolder, kustomization: Kustomization): string[] {
+  const read = [...HANDED_OUT, ...kustomization.generatedBy('secretGenerator').flatMap(filesOf)];
   return FILES.filter((name) => folder.has(name) && !read.includes(name));
 }
 

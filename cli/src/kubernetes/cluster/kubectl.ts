@@ -34,6 +34,7 @@ export interface ApiObject {
 
 /** Another writer has created, changed or deleted the object since it was read. */
 export class Conflict extends Failure {}
+const CONFLICTS = ['Conflict', 'AlreadyExists', 'NotFound'];
 
 /** Runs kubectl in its current context. Objects go through stdin, because other users can see the arguments. */
 export function kubectl(args: readonly string[], input?: object): string {
@@ -47,7 +48,7 @@ export function kubectl(args: readonly string[], input?: object): string {
   // Without a process, there is no stderr.
   const why = (stderr as string | null)?.trim().split('\n').at(-1) || error?.message;
   const message = `"kubectl ${args.join(' ')}" failed: ${why?.replace(/[.?]$/, '')}.`;
-  const isConflict = /^Error from server \((Conflict|AlreadyExists|NotFound)\)/.test(why ?? '');
+  const isConflict = CONFLICTS.some((reason) => why?.startsWith(`Error from server (${reason})`));
   throw new (isConflict ? Conflict : Failure)(message, EXIT.failure);
 }
 

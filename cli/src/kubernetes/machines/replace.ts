@@ -1,4 +1,3 @@
-import { join } from 'node:path';
 import { setTimeout as delay } from 'node:timers/promises';
 import { isTransient } from '@circlet/client/final-refusal.ts';
 import { CircletError } from '@circlet/client/index.ts';
@@ -7,16 +6,16 @@ import { explainingAdminErrors } from '../../changes/explain.ts';
 import { planText } from '../../changes/plan-table.ts';
 import { EXIT } from '../../output/exit-codes.ts';
 import { Failure, reasonOf, usageFailure } from '../../output/failure.ts';
-import { writeOutputFile } from '../../output/output-file.ts';
 import { say, sayError, sayRaw, sayWarning } from '../../output/terminal.ts';
 import type { AdminClient } from '../../support/admin.ts';
 import { confirm } from '../../support/input.ts';
 import { warnOnSignal } from '../../support/signals.ts';
 import { Conflict, kubectl, kubectlDelete, kubectlPatch } from '../cluster/kubectl.ts';
-import { readText } from '../files.ts';
+import { Kustomization } from '../kustomization.ts';
 import { openSecrets } from '../open-secrets.ts';
 import type { SecretStore } from '../secret-store.ts';
-import { type Member, planFor, type Request, type Situation, type Step } from './plan.ts';
+import { valueAt } from '../yaml/yaml-text.ts';
+import { adviceOnTaint, type Member, planFor, type Request, type Situation, type Step } from './plan.ts';
 import { Tunnel } from './tunnel.ts';
 import { ordinalOf, OUT_OF_SERVICE, readWorkload, SHRINK, STATEFUL_SET } from './workload.ts';
 
@@ -37,8 +36,6 @@ const POLL_MS = 3_000;
 /** Kubernetes notices a dead machine after 50 s, and a pod starts in less. */
 const UNCLEAR_MS_MAX = 120_000;
 const AGAIN = 'Run the same command again to continue.';
-/** The entry of `replicas`, as `init` and as `kustomize edit` write it. */
-const COUNT = /(?<=- name: storage\s+count: )\d+|(?<=- count: )\d+(?=\s+name: storage\s)/;
 
 /** `circlet kubernetes replace`: gets storage pods off dead machines. */
 export async function replacePods(directory: string, pods: string[], options: ReplaceOptions): Promise<void> {
@@ -123,10 +120,15 @@ class Replacement {
 
   /** It does not apply the overlay, whose other changes could begin a rollout. */
   private async scale(size: number): Promise<void> {
-    const file = join(this.store.directory, 'kustomization.yaml');
-    const text = readText(file);
-    if (COUNT.test(text)) {
-      await writeOutputFile(file, text.replace(COUNT, `${size}`));
+    const overlay = Kustomization.read(this.store.directory);
+    const file = overlay.path;
+    const counts = overlay
+      .named('replicas', STATEFUL_SET)
+      .filter(({ value }) => valueAt(value, 'count') !== undefined);
+    if (counts.length > 0) {
+      await overlay
+        .with(counts.map(({ index }) => ({ path: ['replicas', index, 'count'], to: size })))
+        .save();
       say(`Commit ${file}, or an apply from another copy scales up again.`);
     } else sayWarning(`${file} has no count for storage. Set ${size} replicas before your next apply.`);
     kubectlPatch(this.store.namespace, 'StatefulSet', STATEFUL_SET, { spec: { replicas: size } });
@@ -138,7 +140,7 @@ class Replacement {
     });
   }
 
-  private conclude({ shrink, members }: Situation): void {
+  private conclude({ shrink, members, machines }: Situation): void {
     const { pods } = this.request;
     if (shrink?.pods.every((pod) => pods.includes(pod)) === true) this.annotate(null);
     for (const pod of pods) {
@@ -148,6 +150,7 @@ class Replacement {
       );
     }
     for (const { name, status } of members) if (status === 'down') sayWarning(`${name} is down.`);
+    for (const machine of machines) if (machine.isOutOfService) say(`${adviceOnTaint(machine)}.`);
   }
 
   /** Once the plan is confirmed, this outwaits a refusal too, such as one for a member that restarts. */

@@ -64,11 +64,17 @@ export class Tunnel {
       child.stderr.on('data', (chunk: Buffer) => (complaint = chunk.toString().trim()));
       child.stdout.on('data', (chunk: Buffer) => {
         output += chunk.toString();
-        const ports = PORTS.flatMap((port) => new RegExp(`:(\\d+) -> ${port}`).exec(output)?.[1] ?? []);
+        const ports = PORTS.flatMap((port) => localPortIn(output, port) ?? []);
         if (ports.length === PORTS.length) resolve(ports);
       });
     });
   }
+}
+
+/** kubectl reports the port only in a line such as "Forwarding from 127.0.0.1:40213 -> 8080". */
+function localPortIn(output: string, port: number): string | undefined {
+  const end = output.indexOf(` -> ${port}`);
+  return end === -1 ? undefined : output.slice(output.lastIndexOf(':', end) + 1, end);
 }
 
 function trust(store: SecretStore): void {

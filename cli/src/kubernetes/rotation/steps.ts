@@ -128,7 +128,7 @@ const nkeys: Rotation<Record<'storage' | 'coordinator', Nkey>> = {
 const routePassword: Rotation<string> = {
   begin(store) {
     store.requireUpgrade("rotating the routes' password");
-    if (!/^[^#\n]*components\/nats-tls/m.test(store.kustomization))
+    if (!store.kustomization.hasComponent('nats-tls'))
       throw new Failure(
         'without the component nats-tls, NATS servers with different passwords would refuse each other.',
         EXIT.failure,
