@@ -3,19 +3,18 @@ import { IS_NODE } from './other-runtimes.ts';
 
 /**
  * Keeps the heap small under load. The old generation is collected when it has doubled, not quadrupled.
- * Pretenuring is off, because V8 would treat spans as long-lived while they wait for export. The memory reducer is off
- * too: its collections after a minute or two of idling save little memory, and add up to half to the CPU of later requests.
+ * Pretenuring is off, because V8 would treat spans as long-lived while they wait for export.
  *
  * Call it once the listeners are up. On the command line, these flags would make V8 reject the code cache of
  * Node's own modules, whose compilation takes a third of the startup time. V8 reads these flags when it
- * uses them, so they can be set late.
+ * uses them, so they can be set late. That does not hold for the memory reducer's: V8 aborts if one changes while any
+ * thread is amid its idle collections, so `bin/coordinator.mjs` turns it off.
  */
 export function tuneHeap(): void {
   if (!IS_NODE) return;
   const v8 = process.getBuiltinModule('node:v8');
   v8.setFlagsFromString('--heap-growing-percent=100');
   v8.setFlagsFromString('--no-allocation-site-pretenuring');
-  v8.setFlagsFromString('--memory-reducer-gc-count=0');
   collector = new BufferCollector({
     bufferBytes: () => v8.getHeapStatistics().external_memory,
     collectNursery,
