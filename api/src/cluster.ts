@@ -53,9 +53,12 @@ export const clusterSchema = z
           .datetime()
           .nullable()
           .describe('When the last degraded backup began, if that is newer.'),
+        lastTornAt: z.iso.datetime().optional().describe('When the newest backup began, if it is torn.'),
         overdue: z
           .boolean()
-          .describe('The last complete backup is older than 1.5 times the backup interval.'),
+          .describe(
+            'The last complete backup is older than 1.5 times the backup interval, or there is none after that time or after an attempt.',
+          ),
       })
       .optional()
       .describe('Absent if no node has a backup location.'),

@@ -324,6 +324,8 @@ export interface ClusterInfo {
     | {
         readonly lastCompleteAt: string | null;
         readonly lastDegradedAt: string | null;
+        /** Present if the newest backup is torn. */
+        readonly lastTornAt?: string | undefined;
         readonly overdue: boolean;
       }
     | undefined;

@@ -342,6 +342,9 @@ export function kindsOf(any: Ingredients): Kinds {
       canCommit: orAbsent(fc.boolean()),
       intents: orAbsent(fc.record({ keys: any.number, oldestAgeMs: any.number })),
       earlierCoordinators: orAbsent(fc.array(any.name, { maxLength: 3 })),
+      backupAttempts: orAbsent(
+        fc.record({ tornMs: any.number, hasFailed: fc.boolean(), runningMs: any.number }),
+      ),
     }),
     swim: fc.record({
       kind: fc.constant('swim'),

@@ -51,6 +51,15 @@ test('status gives the age of the last backups, and warns if a complete one is o
   expect(jsonOf(await run('status', '-o', 'json'))).toMatchObject({ cluster: { backups } });
 });
 
+test('status warns of a torn backup, and of a cluster that has never made a complete one', async () => {
+  const backups = { lastCompleteAt: null, lastDegradedAt: null, lastTornAt: ago(2), overdue: true };
+  show([node('storage-0', 'a')], { backups });
+  const { code, stdout, stderr } = await run('status');
+  expect(stdout.toString()).toMatch(/^Last complete backup: none. Last torn backup: 2h\w* ago.$/m);
+  expect(code).toBe(0);
+  expect(stderr).toMatch(/The newest backup is torn.*The cluster has no complete backup/s);
+});
+
 test('status counts the intents, and points to the runbook if one is stuck', async () => {
   show([
     node('busy', 'a', { intents: { keys: 2, oldestAgeMs: 5 } }),

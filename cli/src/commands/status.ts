@@ -14,7 +14,7 @@ import { formatBytes, formatCount, formatReplicasChange, plural, printable } fro
 import { type GlobalOptions, clientFrom } from '../support/settings.ts';
 import { type Column, formatTable } from '../output/table.ts';
 import { paint, sayWarning, writeData, writeJson } from '../output/terminal.ts';
-import { backupLine } from '../output/backup-line.ts';
+import { backupLine, backupWarnings } from '../output/backup-line.ts';
 import { busOutageOf, busSplitWarnings } from '../output/bus-outage.ts';
 import { intentLine } from '../output/intent-line.ts';
 import { jobLines } from '../output/job-lines.ts';
@@ -80,9 +80,7 @@ async function showStatus(options: GlobalOptions): Promise<ExitCode> {
     sayWarning(line);
   if (problems.length === 0 && nodes.length < cluster.replicas)
     sayWarning(`The cluster has fewer nodes than its ${cluster.replicas} replicas: w=all fails.`);
-  if (cluster.backups?.overdue === true)
-    sayWarning('A complete backup is overdue. "circlet backup --all" makes one, or says what prevents it.');
-  for (const line of expiryWarnings(cluster, Date.now())) sayWarning(line);
+  for (const line of [...backupWarnings(cluster), ...expiryWarnings(cluster, Date.now())]) sayWarning(line);
   for (const warning of [unevenZones(nodes, cluster.replicas), zoneWithHalf(nodes)])
     if (warning !== undefined) sayWarning(printable(warning));
   return problems.length === 0 ? EXIT.ok : EXIT.degraded;

@@ -137,11 +137,20 @@ export function clusterWarningsOf(summary: ClusterSummary, nowMs: number): reado
 }
 
 function backupWarningsOf({ backups }: ClusterSummary): readonly Finding[] {
-  if (backups?.overdue !== true) return [];
-  const degraded =
-    backups.lastDegradedAt === null ? '' : 'There is a newer degraded backup, which can be restored. ';
+  if (backups === undefined) return [];
+  const degraded = backups.lastDegradedAt === null ? '' : 'The newest degraded backup can be restored. ';
   const detail = `${degraded}The command "circlet backup --all" makes a complete one, or says what prevents it.`;
-  return [{ tone: 'warn', title: 'A complete backup is overdue.', detail }];
+  const title =
+    backups.lastCompleteAt === null ? 'The cluster has no complete backup.' : 'A complete backup is overdue.';
+  const warnings = [
+    backups.lastTornAt !== undefined && {
+      title: 'The newest backup is torn.',
+      detail:
+        'It may hold half a transaction. Look for backup_torn or row_suspect in the logs of the nodes, and back up again.',
+    },
+    backups.overdue && { title, detail },
+  ];
+  return warnings.filter((each) => each !== false).map((each) => ({ tone: 'warn', ...each }));
 }
 
 function lostMajority(nodes: readonly Node[]): Finding[] {

@@ -140,6 +140,18 @@ describe.skipIf(NO_CHROMIUM)('the overview', () => {
     await expectToFit(page, 'overview-backup');
   });
 
+  it('the overview warns of a torn backup, and of a cluster that has never made a complete one', async () => {
+    const page = await open(`${url}/console`);
+    const lastTornAt = new Date().toISOString();
+    await alter<ClusterSummary>(page, '/v1/cluster', (real) => ({
+      ...real,
+      backups: { lastCompleteAt: null, lastDegradedAt: null, lastTornAt, overdue: true },
+    }));
+    await page.getByText('The newest backup is torn.').waitFor();
+    await page.getByText('The cluster has no complete backup.').waitFor();
+    await expectToFit(page, 'overview-torn-backup');
+  });
+
   it('the overview lists and filters 64 nodes, with a lost majority, a full disk, deleted files and a refill', async () => {
     const page = await open(`${url}/console`);
     const troubles: Readonly<Record<number, Partial<Node>>> = {

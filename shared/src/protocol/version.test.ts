@@ -168,7 +168,7 @@ describe('the wire protocol', () => {
       topologyLayout,
     ];
     expect(sha256(...layouts), WHAT_TO_DO).toBe(
-      'd6dbc18541ec3b282d04e1d622eb2064a4247ab6b8e5fb4f6ac40c2db47d7174',
+      '20cecd64c66d1631fa4e59cdb27216989e1b170f35693c9a20be9287a4739d6b',
     );
   });
 

@@ -556,7 +556,7 @@ describe('cluster backups', () => {
     pod.list({ role: 'coordinator', name: 'p' }, 0);
     await vi.waitUntil(() => onListed.mock.lastCall?.[1].id === 0);
     expect(pod.schedule).toBe('soon');
-    expect(pod.last?.completeMs).toBe(stampMs);
+    expect(pod.last).toMatchObject({ completeMs: stampMs, attempts: { tornMs: groupAt(19).stampMs } });
     expect(logged.filter(({ event }) => event === 'backup_torn')).toHaveLength(2);
   });
 

@@ -47,6 +47,7 @@ export class PodBackups implements Backups {
   hasEarlierData: boolean | undefined;
   private readonly options: PodBackupsOptions;
   private readonly closing = new AbortController();
+  private readonly createdMs = performance.now();
   private current: BackupState = { ...NO_BACKUPS, status: 'none' };
   /** Defined once the node is a member, and so knows its generation. */
   private housekeeper: Housekeeper | undefined;
@@ -71,6 +72,11 @@ export class PodBackups implements Backups {
         completeMs: backups.findLast(isComplete)?.begunMs ?? 0,
         degradedMs: backups.findLast(({ isDegraded, isTorn }) => isDegraded && !isTorn)?.begunMs ?? 0,
         everyMs: this.options.everyMs || DAILY_MS,
+        attempts: {
+          tornMs: backups.findLast(({ isTorn }) => isTorn)?.begunMs ?? 0,
+          hasFailed: this.current.status === 'failed',
+          runningMs: Math.max(0, Math.round(performance.now() - this.createdMs)),
+        },
       }
     );
   }

@@ -440,9 +440,11 @@ function ackTail(node: Components): Partial<HeartbeatAck> {
   const vnodes = node.hints?.vnodes ?? [];
   const zone = node.options.farServerZone?.();
   const earlier = node.coordinators.unableToFollow('transactions');
+  const lastBackups = node.options.backups?.last;
   return {
     liveKeys: keys === undefined ? undefined : { keys },
-    lastBackups: node.options.backups?.last,
+    lastBackups,
+    backupAttempts: lastBackups?.attempts,
     runningJobs: jobs.length === 0 ? undefined : { jobs },
     majorityLost: node.majorityLoss.last,
     hintedVnodes: vnodes.length === 0 ? undefined : { vnodes },

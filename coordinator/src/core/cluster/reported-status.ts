@@ -25,7 +25,7 @@ export class ReportedStatus {
     this.jobs = report.runningJobs?.jobs;
     this.hintedVnodes = report.hintedVnodes && new Set(report.hintedVnodes.vnodes);
     this.natsZone = report.farServer?.zone;
-    this.lastBackups = report.lastBackups;
+    this.lastBackups = report.lastBackups && { ...report.lastBackups, attempts: report.backupAttempts };
     this.majorityLoss = report.majorityLost ?? this.majorityLoss;
   }
 

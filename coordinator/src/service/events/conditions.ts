@@ -97,9 +97,10 @@ function ofMove({ topology, isMoving }: Ring): Condition {
 }
 
 function ofBackups(view: ClusterView, ring: Ring): Condition[] {
-  return (['complete', 'degraded'] as const).flatMap((how) => {
+  const reports = ring.topology.members.map(({ name }) => view.node(name).lastBackups);
+  return (['complete', 'degraded', 'torn'] as const).flatMap((how) => {
     const atMs = Math.max(
-      ...ring.topology.members.map(({ name }) => view.node(name).lastBackups?.[`${how}Ms`] ?? 0),
+      ...reports.map((each) => (how === 'torn' ? each?.attempts?.tornMs : each?.[`${how}Ms`]) ?? 0),
     );
     const text = `The cluster made a ${how} backup.`;
     return atMs === 0

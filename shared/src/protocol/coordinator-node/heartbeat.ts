@@ -3,7 +3,7 @@ import { toHex } from '../../codec/bytes.ts';
 import { ascii, bool, type Infer, list, optional, struct, varint, word } from '../../codec/schema.ts';
 import { VNODES_MAX } from '../../ring/position.ts';
 import { zoneName } from '../../ring/topology.ts';
-import { backupState, lastBackups } from '../operator-node/backup.ts';
+import { backupAttempts, backupState, lastBackups } from '../operator-node/backup.ts';
 import { CHANGED_MAX } from '../operator-node/change-request.ts';
 import { filling } from '../node-node/change.ts';
 import { hintFailureReason } from '../node-node/hint.ts';
@@ -88,6 +88,8 @@ export const heartbeatAck = withTail(
     intents: { tag: 194, schema: intentsHeld },
     /** The node's coordinators that lack the capability `transactions`, if there are any (rule 55). */
     earlierCoordinators: { tag: 195, schema: list(nodeName, CHANGED_MAX) },
+    /** Goes with `lastBackups`. */
+    backupAttempts: { tag: 196, schema: backupAttempts },
   },
 );
 

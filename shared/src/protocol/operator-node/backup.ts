@@ -98,4 +98,16 @@ export const lastBackups = struct({
   everyMs: varint,
 });
 
-export type LastBackups = Infer<typeof lastBackups>;
+/** What shows that backups do not succeed. Releases up to 0.4.0 do not send it. */
+export const backupAttempts = struct({
+  /** When the newest torn backup of its generation began, or 0 if there is none. */
+  tornMs: varint,
+  /** The node's last backup, or its check of the location, has failed. */
+  hasFailed: bool,
+  /** How long the node has been running with a backup location. */
+  runningMs: varint,
+});
+
+export type LastBackups = Infer<typeof lastBackups> & {
+  readonly attempts?: Infer<typeof backupAttempts> | undefined;
+};
