@@ -21,6 +21,6 @@ jobs:
       image: node:20-bookworm
       options: --privileged --init --tmpfs /dev/shm:exec,size=4g
     steps:
-      - uses: actions/checkout@v4
+      - uses: actions/checkout@v6
       - uses: ./.github/actions/setup
       - run: .ci/run

@@ -18,7 +18,7 @@ jobs:
       image: node:20-bookworm
       options: --privileged --init --tmpfs /dev/shm:exec,size=4g
     steps:
-      - uses: actions/checkout@v4
+      - uses: actions/checkout@v6
       - uses: ./.github/actions/setup
       - name: Check that the tag names the version
         run: |
@@ -32,7 +32,7 @@ jobs:
       # npm accepts provenance only from the repository that the package names.
       - run: npm pkg set repository.type=git "repository.url=git+$GITHUB_SERVER_URL/$GITHUB_REPOSITORY.git"
       - run: npm pack --ignore-scripts=false
-      - uses: actions/upload-artifact@v4
+      - uses: actions/upload-artifact@v7
         with:
           name: package
           path: circlet-*.tgz
@@ -43,7 +43,7 @@ jobs:
           python3 -m venv .tools/wheel
           .tools/wheel/bin/pip wheel --no-deps --wheel-dir downloads ./clients/python
           python3 -m zipfile --list downloads/*.whl | grep LICENSE
-      - uses: actions/upload-artifact@v4
+      - uses: actions/upload-artifact@v7
         with:
           name: downloads
           path: downloads
@@ -57,12 +57,12 @@ jobs:
       contents: read
       packages: write
     steps:
-      - uses: actions/checkout@v4
-      - uses: docker/setup-qemu-action@v3
+      - uses: actions/checkout@v6
+      - uses: docker/setup-qemu-action@v4
         with:
           platforms: arm64
-      - uses: docker/setup-buildx-action@v3
-      - uses: docker/login-action@v3
+      - uses: docker/setup-buildx-action@v4
+      - uses: docker/login-action@v4
         with:
           registry: ghcr.io
           username: ${{ github.actor }}
@@ -82,7 +82,7 @@ jobs:
             digest=$(jq -er '."containerimage.digest"' "$RUNNER_TEMP/image.json")
             echo "$image@$digest" >> "$RUNNER_TEMP/images.txt"
           done
-      - uses: actions/upload-artifact@v4
+      - uses: actions/upload-artifact@v7
         with:
           name: images
           path: ${{ runner.temp }}/images.txt
@@ -98,7 +98,7 @@ jobs:
       GH_TOKEN: ${{ github.token }}
       GH_REPO: ${{ github.repository }}
     steps:
-      - uses: actions/download-artifact@v4
+      - uses: actions/download-artifact@v8
         with:
           merge-multiple: true
       - name: Publish the archives, the wheel, the package and the images' digests
@@ -130,10 +130,10 @@ jobs:
       id-token: write
     steps:
       # npm trusts this workflow's OIDC token. With registry-url, setup-node would configure a placeholder token.
-      - uses: actions/setup-node@v4
+      - uses: actions/setup-node@v6
         with:
           node-version: 26
-      - uses: actions/download-artifact@v4
+      - uses: actions/download-artifact@v8
         with:
           name: package
       - name: Publish

@@ -10,10 +10,10 @@ runs:
         npm install --global npm@11.19.1
         apt-get update
         apt-get install -y --no-install-recommends python3-venv
-    - uses: mamba-org/setup-micromamba@v2
+    - uses: mamba-org/setup-micromamba@v3
       with:
         init-shell: none
-    - uses: actions/setup-go@v5
+    - uses: actions/setup-go@v6
       with:
         go-version: 1.26.8
         cache: false
