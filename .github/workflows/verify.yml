@@ -17,6 +17,7 @@ jobs:
       matrix:
         steps:
           - test:long
+          - bus
           - test:kubernetes
           - compatibility
           - lint:workflows audit schemathesis generated-clients sim sim:mutants
@@ -25,7 +26,7 @@ jobs:
       image: node:20-bookworm
       options: --privileged --init --tmpfs /dev/shm:exec,size=4g --cgroupns=host --volume /tmp
     steps:
-      - uses: actions/checkout@v4
+      - uses: actions/checkout@v6
         with:
           # The upgrade test unpacks earlier releases.
           fetch-depth: 0

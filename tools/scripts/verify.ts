@@ -20,6 +20,7 @@ const LANES: Stage = [
   [
     { name: 'lint:workflows' },
     { name: 'audit', ifUndecided: 'NOT AUDITED: the registry gave no report' },
+    { name: 'bus', command: ['node', 'tools/scripts/test-bus.ts'] },
     { name: 'test:kubernetes' },
     { name: 'schemathesis' },
     { name: 'generated-clients', command: ['node', 'tools/generated-clients/main.ts'] },

@@ -2,10 +2,9 @@ import { execFileSync } from 'node:child_process';
 import { createHash } from 'node:crypto';
 import { existsSync, globSync, mkdirSync, readFileSync, renameSync, rmSync, symlinkSync } from 'node:fs';
 import { join } from 'node:path';
-import { findNatsServer } from '@circlet/cluster/nats-server.ts';
-import { must } from '@circlet/shared/assert.ts';
 import { RELEASE } from '@circlet/shared/testing/releases.ts';
-import { baseOfThisMachine, buildImage, copyInto, imageOf, librariesOf, ROLES } from '../images.ts';
+import { baseOfThisMachine, buildImage, copyInto, imageOf, ROLES } from '../images.ts';
+import { NATS_MANIFEST, natsImageIn, natsServerOf } from '../shipped-nats.ts';
 import { HOME, PREVIOUS_RELEASE, REGISTRY, ROOT } from './settings.ts';
 
 /** An image in a file, which later runs reuse. */
@@ -84,27 +83,24 @@ export function pauseArchive(): Archive {
 }
 
 export function natsArchives(): readonly Archive[] {
-  const path = 'deploy/kustomize/base/nats/stateful-set.yaml';
   // The upgrade scenario begins with the previous release's manifests, which can name another tag.
   return [
-    readFileSync(join(ROOT, path), 'utf8'),
-    execFileSync('git', ['show', `${PREVIOUS_RELEASE}:${path}`], { cwd: ROOT, encoding: 'utf8' }),
-  ].map((manifest) => natsArchive(must(/image: (\S+)/.exec(manifest)?.[1], 'the image of NATS')));
+    readFileSync(join(ROOT, NATS_MANIFEST), 'utf8'),
+    execFileSync('git', ['show', `${PREVIOUS_RELEASE}:${NATS_MANIFEST}`], { cwd: ROOT, encoding: 'utf8' }),
+  ].map((manifest) => natsArchive(natsImageIn(manifest)));
 }
 
-/** Like the image that the manifests name, this one has nats-server and BusyBox. Its server is this machine's. */
+/** Like the image that the manifests name, this one has BusyBox and that version of nats-server. */
 function natsArchive(image: string): Archive {
-  return archive(`docker.io/library/${image}`, (name) => {
-    const server = must(findNatsServer(), 'nats-server is installed');
-    copyInto(SCRATCH, server, '/usr/bin/nats-server');
-    // The shell is there for its loader, which ldd omits for some Go programs that need it.
-    for (const library of [server, '/bin/sh'].flatMap(librariesOf)) copyInto(SCRATCH, library);
+  const make = (name: string) => {
+    copyInto(SCRATCH, natsServerOf(image), '/usr/bin/nats-server');
     const busybox = join(DEBIAN, 'bin/busybox');
     copyInto(SCRATCH, busybox, '/bin/busybox');
     for (const applet of execFileSync(busybox, ['--list'], { encoding: 'utf8' }).trim().split('\n'))
       if (applet !== 'busybox') symlinkSync('busybox', join(SCRATCH, 'bin', applet));
     imageOf(SCRATCH, name, ['--entrypoint=["nats-server"]'], buildah);
-  });
+  };
+  return archive(`docker.io/library/${image}`, make, image.replace(':', '-'));
 }
 
 function archive(name: string, make: (name: string) => void, stem = name.replaceAll(/[/:]/g, '-')): Archive {

@@ -2,7 +2,6 @@ import { execFileSync, spawn, spawnSync } from 'node:child_process';
 import { once } from 'node:events';
 import { mkdirSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
-import { findNatsServer, NATS_SERVER_MISSING } from '@circlet/cluster/nats-server.ts';
 import { must } from '@circlet/shared/assert.ts';
 import { atExit } from '@circlet/shared/testing/at-exit.ts';
 import { buildah, circletArchives, natsArchives, pauseArchive, tagOfCheckout } from './archives.ts';
@@ -46,7 +45,7 @@ if (keeps && isOwn) process.stdout.write(`The cluster still runs. "${CLUSTER_SH}
 process.exitCode = status === 0 ? 0 : 1;
 
 function obstacleToOwnCluster(): string | undefined {
-  if (findNatsServer() === undefined) return NATS_SERVER_MISSING;
+  if (spawnSync('go', ['version']).status !== 0) return 'Building the image of NATS needs Go.';
   const check = spawnSync(CLUSTER_SH, ['check'], { encoding: 'utf8' });
   return check.status === 0 ? undefined : `${check.stderr.trim()}. Set KUBECONFIG to use another cluster.`;
 }
