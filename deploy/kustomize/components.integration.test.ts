@@ -4,6 +4,7 @@ import { must } from '@circlet/shared/assert.ts';
 import { BackendTLSPolicy, HTTPRoute } from '@kubernetes-models/gateway-api/gateway.networking.k8s.io/v1';
 import { PodMonitor } from '@kubernetes-models/prometheus-operator/monitoring.coreos.com/v1';
 import { describe, expect, it } from 'vitest';
+import { parse } from 'yaml';
 import { isSelected, type Manifest, manifestsIn, workloadsOf } from '../testing/manifests.ts';
 import { render, renderedFile } from './render.ts';
 
@@ -88,4 +89,18 @@ describe.runIf(hasKubectl)('components that no overlay uses', () => {
       .filter(({ ports }) => ports?.some(({ name }) => name === monitor.spec.podMetricsEndpoints[0].port));
     expect(scraped.map(({ name }) => name)).toEqual(['coordinator', 'storage']);
   });
+});
+
+it("Jaeger refuses spans before Go's memory limit, which is below the container's", () => {
+  const manifests = manifestsIn(readFileSync(renderedFile('dev'), 'utf8'));
+  const [container] =
+    workloadsOf(manifests).find(({ manifest }) => manifest.metadata.name === 'jaeger')?.pod.containers ?? [];
+  const config = parse(
+    manifests.find(({ metadata }) => metadata.name.startsWith('circlet-jaeger'))?.data?.['config.yaml'] ?? '',
+  );
+  const mib = (size = '') => Number.parseInt(size, 10) * (size.includes('Gi') ? 1024 : 1);
+  const goMib = mib(container?.env?.find(({ name }) => name === 'GOMEMLIMIT')?.value);
+  expect(config.service.pipelines['traces/others'].processors).toContain('memory_limiter');
+  expect(config.processors.memory_limiter.limit_mib).toBeLessThan(goMib);
+  expect(goMib).toBeLessThan(0.8 * mib(container?.resources.limits['memory']));
 });

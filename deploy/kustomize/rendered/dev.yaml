@@ -123,6 +123,68 @@ metadata:
 ---
 apiVersion: v1
 data:
+  config.yaml: |
+    # Jaeger keeps a number of traces, whatever their size. A put takes 10 kB, and a large transaction or batch a hundred times
+    # as much. So while memory is short, Jaeger stores only the HTTP span of each request. Those small traces push the large
+    # ones out, and it then stores all spans again.
+    extensions:
+      jaeger_storage:
+        backends:
+          traces:
+            memory:
+              max_traces: 10000
+      jaeger_query:
+        storage:
+          traces: traces
+      healthcheckv2:
+        use_v2: true
+        http:
+          endpoint: ${env:JAEGER_LISTEN_HOST}:13133
+    receivers:
+      otlp:
+        protocols:
+          grpc:
+            endpoint: ${env:JAEGER_LISTEN_HOST}:4317
+          http:
+            endpoint: ${env:JAEGER_LISTEN_HOST}:4318
+    processors:
+      batch: {}
+      # A filter drops the spans that match.
+      filter/keep-http:
+        traces:
+          span: ['attributes["http.request.method"] == nil']
+      filter/keep-others:
+        traces:
+          span: ['attributes["http.request.method"] != nil']
+      # It refuses spans above 500 MiB, which is limit_mib less spike_limit_mib. It first collects garbage, so that only
+      # stored traces count.
+      memory_limiter:
+        check_interval: 1s
+        limit_mib: 750
+        spike_limit_mib: 250
+        min_gc_interval_when_soft_limited: 0s
+    exporters:
+      jaeger_storage_exporter:
+        trace_storage: traces
+    service:
+      extensions: [jaeger_storage, jaeger_query, healthcheckv2]
+      pipelines:
+        traces/http:
+          receivers: [otlp]
+          processors: [filter/keep-http, batch]
+          exporters: [jaeger_storage_exporter]
+        traces/others:
+          receivers: [otlp]
+          # After "batch", a refusal does not reach the sender, which would send its HTTP spans again.
+          processors: [filter/keep-others, batch, memory_limiter]
+          exporters: [jaeger_storage_exporter]
+kind: ConfigMap
+metadata:
+  name: circlet-jaeger-547f5tfm7b
+  namespace: circlet-dev
+---
+apiVersion: v1
+data:
   nats.conf: |
     # Core NATS only, without persistence. The syntax is valid from nats-server 2.9 on, but run 2.14 or later.
 
@@ -512,9 +574,14 @@ spec:
     spec:
       automountServiceAccountToken: false
       containers:
-      - env:
+      - args:
+        - --config
+        - /etc/jaeger/config.yaml
+        env:
         - name: JAEGER_LISTEN_HOST
           value: 0.0.0.0
+        - name: GOMEMLIMIT
+          value: 800MiB
         image: jaegertracing/jaeger:2.20.0
         name: jaeger
         ports:
@@ -543,6 +610,9 @@ spec:
         volumeMounts:
         - mountPath: /tmp
           name: tmp
+        - mountPath: /etc/jaeger
+          name: config
+          readOnly: true
       enableServiceLinks: false
       securityContext:
         runAsGroup: 10001
@@ -553,6 +623,9 @@ spec:
       volumes:
       - emptyDir: {}
         name: tmp
+      - configMap:
+          name: circlet-jaeger-547f5tfm7b
+        name: config
 ---
 apiVersion: apps/v1
 kind: StatefulSet

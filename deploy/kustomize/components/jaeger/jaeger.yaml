@@ -26,9 +26,14 @@ spec:
       containers:
         - name: jaeger
           image: jaegertracing/jaeger:2.20.0
+          args: [--config, /etc/jaeger/config.yaml]
           env:
             - name: JAEGER_LISTEN_HOST
               value: 0.0.0.0
+            # Go would let its heap grow to twice the stored traces. Keep this between limit_mib in config.yaml and the
+            # container's limit.
+            - name: GOMEMLIMIT
+              value: 800MiB
           ports:
             - name: otlp
               containerPort: 4318
@@ -54,9 +59,15 @@ spec:
           volumeMounts:
             - name: tmp
               mountPath: /tmp
+            - name: config
+              mountPath: /etc/jaeger
+              readOnly: true
       volumes:
         - name: tmp
           emptyDir: {}
+        - name: config
+          configMap:
+            name: circlet-jaeger
 ---
 apiVersion: v1
 kind: Service

@@ -1,6 +1,6 @@
 apiVersion: kustomize.config.k8s.io/v1alpha1
 kind: Component
-# Sends every trace to a Jaeger v2 that keeps the last 100,000 in memory. Open it with "kubectl port-forward
+# Sends every trace to a Jaeger v2 that keeps the last 10,000 in memory. Open it with "kubectl port-forward
 # service/jaeger 16686".
 resources:
   - jaeger.yaml
@@ -11,6 +11,8 @@ configMapGenerator:
       - OTEL_EXPORTER_OTLP_ENDPOINT=http://jaeger:4318
       - OTEL_TRACES_SAMPLER=parentbased_traceidratio
       - OTEL_TRACES_SAMPLER_ARG=1
+  - name: circlet-jaeger
+    files: [config.yaml]
 patches:
   - target:
       kind: Deployment
