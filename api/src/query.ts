@@ -150,6 +150,9 @@ export function querySchemas(replicas: number) {
         `\`1\` locates the atomic key of this name, whose bucket has at most ${ATOMIC_BUCKET_BYTES_MAX} bytes.`,
       ),
   });
+  const traffic = z.object({
+    load: z.enum(['0', '1']).optional().describe('`1` adds `load`, which names callers and keys.'),
+  });
   const watch = z.strictObject({
     key: keyText('Watch only this key. Not beside `prefix`.'),
     prefix: keyText('Watch the keys that start with this prefix. Default: the whole bucket.'),
@@ -181,6 +184,7 @@ export function querySchemas(replicas: number) {
     atomicDelete,
     atomicList,
     locate,
+    traffic,
     watch,
     lock,
     lease,

@@ -34,6 +34,32 @@ const failureSchema = z.object({
   traceIds: z.array(z.string()).describe('The latest three that have a trace.'),
 });
 
+const busyEntrySchema = z.object({
+  kind: z.enum(['caller', 'bucket', 'key', 'atomic_key', 'lock']),
+  name: z.string().optional().describe('Absent for a key or lock in a bucket that the token may not read.'),
+  bucket: z.string().optional().describe('The bucket of a key or lock.'),
+  id: z.string().optional().describe('Stands for an absent name, and is the same on every coordinator.'),
+  load: z
+    .int()
+    .describe(
+      'An estimate, because a heavy load is sampled. Among many names, it can be too low by 2% of the total.',
+    ),
+  refused: z.int().describe('The part of `load` that got 429.'),
+});
+
+const loadSchema = z.object({
+  total: z.int().describe('A get or put of a small value counts 1, also if it is refused.'),
+  refused: z.int().describe('The part of `total` that got 429.'),
+  busiest: z
+    .array(busyEntrySchema)
+    .describe(
+      'Up to ten of each kind with 1% of the total or more, and the ten most refused callers and buckets.',
+    ),
+});
+
+export type BusyEntry = z.infer<typeof busyEntrySchema>;
+export type Load = z.infer<typeof loadSchema>;
+
 /** The JSON of `/v1/cluster/traffic`. The difference between two responses gives rates and latencies. */
 export const trafficSchema = z
   .object({
@@ -50,6 +76,9 @@ export const trafficSchema = z
       .describe(
         'The failed requests for buckets in the last 15 minutes, newest first. Earlier releases omit it.',
       ),
+    load: loadSchema
+      .optional()
+      .describe('The load of the last 50 to 60 seconds, with `load=1`. Earlier releases omit it.'),
   })
   .meta({ id: 'Traffic' });
 

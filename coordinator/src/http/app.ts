@@ -51,6 +51,7 @@ import { OpenWatches } from './watch/open-watches.ts';
 import { StreamHandler } from './watch/stream.ts';
 import { withWait } from './watch/wait.ts';
 import { RecentFailures } from '../telemetry/recent-failures.ts';
+import { RecentLoad } from '../telemetry/recent-load.ts';
 import type { RefusedClients } from '../telemetry/refused-clients.ts';
 import type { TracePolicy } from '../telemetry/trace-policy.ts';
 import type { AuditLog } from './audit-log.ts';
@@ -116,7 +117,12 @@ export function createApp(options: AppOptions): App & { readonly buckets: Bucket
   const admission = options.admission ?? new Admission();
   const recent = new LatencyHistory(options.wallClockMs);
   const failures = new RecentFailures(options);
-  const { handlers, buckets } = handlersOf({ ...options, admission, recent, failures }, limits, reporter);
+  const load = new RecentLoad(options);
+  const { handlers, buckets } = handlersOf(
+    { ...options, admission, recent, failures, load },
+    limits,
+    reporter,
+  );
   const app = mount({
     routes: ROUTES,
     handlers,
@@ -126,6 +132,7 @@ export function createApp(options: AppOptions): App & { readonly buckets: Bucket
     spans: options.tracer && new ServerSpans(options.tracer, options.tracePolicy),
     audit: options.audit,
     clients: options.clients,
+    load,
     authenticator: options.authenticator,
     cors: corsOrigins.length === 0 ? undefined : new Cors(corsOrigins),
     observer: options.metrics && metricsObserver(options.metrics, recent, failures, options.monotonicMs),
@@ -138,6 +145,7 @@ function handlersOf(
     readonly admission: Admission;
     readonly recent: LatencyHistory;
     readonly failures: RecentFailures;
+    readonly load: RecentLoad;
   },
   limits: HttpLimits,
   reporter: ProblemReporter,

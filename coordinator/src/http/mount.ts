@@ -25,8 +25,10 @@ import { BodyReader } from './parse/request-body.ts';
 import { isBucketPath } from './parse/key-path.ts';
 import { type AnyRoute, OBJECTS_PREFIX, Router, ROUTES } from './routes.ts';
 import type { RequestFailure } from '../telemetry/recent-failures.ts';
+import type { RecentLoad } from '../telemetry/recent-load.ts';
 import type { RefusedClients } from '../telemetry/refused-clients.ts';
 import type { AuditLog } from './audit-log.ts';
+import { recordLoad } from './demands.ts';
 import { failuresOf, type Served } from './served.ts';
 import { type OpenTrace, runIn, type ServerSpans } from './server-spans.ts';
 import { TRACE_HEADER, TRACED_HEADER, traceIdOf } from './parse/trace-id.ts';
@@ -59,6 +61,7 @@ export interface MountOptions<Id extends string> {
   readonly spans: ServerSpans | undefined;
   readonly audit?: AuditLog | undefined;
   readonly clients?: RefusedClients | undefined;
+  readonly load?: RecentLoad | undefined;
   readonly observer?: ResponseObserver | undefined;
   /** If undefined, requests need no credentials and have all rights. */
   readonly authenticator?: Pick<Authenticator, 'authenticate'> | undefined;
@@ -105,6 +108,7 @@ export function mount<Id extends string>({
   spans,
   audit,
   clients,
+  load,
   observer,
   authenticator,
   cors,
@@ -124,8 +128,10 @@ export function mount<Id extends string>({
     const failures = failuresOf(served);
     const isTraced = trace !== undefined && spans?.end(trace, served, failures, tookMs) === true;
     audit?.record(served);
-    if (route !== undefined && DATA_ROUTES.has(route))
+    if (route !== undefined && DATA_ROUTES.has(route)) {
       clients?.record(request.address, status === 401 ? 'token' : 'served');
+      if (load !== undefined) recordLoad(load, served, route);
+    }
     observer?.served(route?.id ?? 'none', status, tookMs - request.waitedMs);
     if (failures.length === 0) return isTraced || undefined;
     if (route !== undefined)
@@ -174,7 +180,8 @@ export function mount<Id extends string>({
     result = withWarning(headerWarning(request), result);
     const problem = 'problem' in result ? result.problem : undefined;
     const status = 'problem' in result ? statusOf(result.problem) : result.status;
-    const isTraced = record({ request, route, status, problem }, trace, nowMs() - beganMs);
+    const responseBytes = 'problem' in result ? 0 : lengthOf(result.body);
+    const isTraced = record({ request, route, status, problem, responseBytes }, trace, nowMs() - beganMs);
     const reply =
       'problem' in result
         ? reporter.reply(
@@ -191,9 +198,7 @@ export function mount<Id extends string>({
     const headers = cors?.addHeaders(request, traced) ?? traced;
     if (draining()) headers['Connection'] = 'close';
     const { body } = unsent.hold(reply, outgoing);
-    countBodyBytes(
-      Number(request.header('content-length') ?? 0) + (isStream(body) ? 0 : (body?.length ?? 0)),
-    );
+    countBodyBytes(Number(request.header('content-length') ?? 0) + lengthOf(body));
     return { status: reply.status, headers, body };
   };
 
@@ -218,6 +223,10 @@ export function mount<Id extends string>({
     spans?.flush();
   };
   return Object.assign(app, { replyTo, flush });
+}
+
+function lengthOf(body: Reply['body']): number {
+  return isStream(body) ? 0 : (body?.length ?? 0);
 }
 
 function problemFrom(error: unknown, { method, traceId }: HttpRequest, reporter: ProblemReporter): Problem {

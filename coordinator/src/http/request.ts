@@ -1,8 +1,10 @@
+import { VALUE_BYTES_MAX } from '@circlet/shared/protocol/limits.ts';
 import { ANONYMOUS, type Principal } from '../auth/principal.ts';
 import type { BudgetShare } from '../core/admission/byte-budget.ts';
 import type { IncomingMessage, ServerResponse } from '../node/builtins.ts';
 import type { BodyOptions, BodyReader } from './parse/request-body.ts';
 import type { Problem } from '../service/problems.ts';
+import type { Demand } from '../telemetry/recent-load.ts';
 
 /** An operation of a batch or transaction, and how it ended. A malformed one has no `op` or `bucket`. */
 export interface ServedOperation {
@@ -28,6 +30,8 @@ export class HttpRequest {
   change: object | undefined;
   /** Set once a batch has run, or a transaction or snapshot has been parsed. */
   operations: readonly ServedOperation[] | undefined;
+  /** Set if the path does not show what the request costs. It has keys, so logs and spans use `operations` instead. */
+  demands: readonly Demand[] | undefined;
   /** The response is a listing that may lack keys. */
   isIncomplete = false;
   /** The path with its escapes and dot segments untouched. */
@@ -36,6 +40,7 @@ export class HttpRequest {
   private readonly outgoing: ServerResponse;
   private readonly bodyReader: BodyReader;
   private share: BudgetShare | undefined;
+  private readBytes: number | undefined;
 
   constructor(incoming: IncomingMessage, outgoing: ServerResponse, bodyReader: BodyReader) {
     this.incoming = incoming;
@@ -81,9 +86,16 @@ export class HttpRequest {
   }
 
   /** Reads the body, or throws Refused if it exceeds `bytesMax` or the budget. */
-  body(bytesMax: number, options: BodyOptions): Promise<Uint8Array> {
+  async body(bytesMax: number, options: BodyOptions): Promise<Uint8Array> {
     this.share ??= this.bodyReader.share();
-    return this.bodyReader.read(this.incoming, bytesMax, this.share, options);
+    const body = await this.bodyReader.read(this.incoming, bytesMax, this.share, options);
+    this.readBytes = body.length;
+    return body;
+  }
+
+  /** The size of the body. Of one that was not read, a client can claim any size, so that is limited. */
+  get bodyBytes(): number {
+    return this.readBytes ?? Math.min(Number(this.header('content-length') ?? 0), VALUE_BYTES_MAX);
   }
 
   get isDisconnected(): boolean {

@@ -4,12 +4,14 @@ import { bucketInPath } from './parse/key-path.ts';
 import type { HttpRequest } from './request.ts';
 import type { AnyRoute } from './routes.ts';
 
-/** A request whose handler has run, as traces, the list of failures and the audit log see it. */
+/** A request whose handler has run, as traces, the list of failures, the load and the audit log see it. */
 export interface Served {
   readonly request: HttpRequest;
   readonly route: AnyRoute | undefined;
   readonly status: number;
   readonly problem: Problem | undefined;
+  /** 0 for a problem or a stream. */
+  readonly responseBytes: number;
 }
 
 /** Returns the bucket in the path, if the route has one and the name is valid, or that at which a transaction failed. */

@@ -22,6 +22,7 @@ import { NO_ATOMIC_VALUE } from '../../service/atomic-problems.ts';
 import type { AtomicService } from '../../service/atomic-service.ts';
 import { atomicJson } from '../atomic/atomic-key-space.ts';
 import { checkKindOfKey, conditionOf, reasonOfMalformed, writeAtomic } from '../atomic/batch-operation.ts';
+import { demandOfOperation, weightOfBytes } from '../demands.ts';
 import { conflictOf } from './conflict.ts';
 import { nonEmptyContext } from '../parse/empty-context.ts';
 import { isoDate } from '../parse/http-date.ts';
@@ -122,6 +123,8 @@ export class BatchHandler {
     if (operations.length > limits.batchOperations) {
       throw invalidParameter('operations', `A batch may have at most ${limits.batchOperations} operations.`);
     }
+    const demands = operations.map(demandOfOperation);
+    request.demands = demands;
     this.admit(operations.length);
     const share = new BudgetShare(this.options.admission.responses);
     share.add(operations.length * BATCH_OPERATION_BYTES);
@@ -138,6 +141,11 @@ export class BatchHandler {
       bucket: run.valid[at]?.bucket,
       problem: result instanceof Failed ? result.problem : undefined,
     }));
+    request.demands = demands.map((demand, at) => {
+      const result = results[at];
+      if (!(result instanceof EncodedItem)) return demand;
+      return { ...demand, weight: demand.weight + weightOfBytes(0.75 * result.json.length) };
+    });
     const problems = results.flatMap((result, at) => {
       if (!(result instanceof Failed)) return [];
       return isGet(operations[at]) ? result.problem : withOutcome(result.problem);

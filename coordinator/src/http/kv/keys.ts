@@ -9,6 +9,7 @@ import type { ListedKey } from '../../core/list/page.ts';
 import type { Admission } from '../../core/admission/admission.ts';
 import { BudgetShare } from '../../core/admission/byte-budget.ts';
 import { CLOCK_UNKNOWN } from '../../service/clock-unknown.ts';
+import { weightOfBytes, weightOfListing } from '../demands.ts';
 import type { HttpRequest } from '../request.ts';
 import { EncodedItem, listReply } from './json-list.ts';
 import type { KeySpace } from './key-space.ts';
@@ -60,6 +61,8 @@ export class KeyListHandler {
     request.principal.authorize('list', name);
     const bucket = space.storedBucket(Buffer.from(name));
     const params = space.params(request.query, this.options.replicas());
+    // A listing that fails or is refused counts by what it asked for.
+    request.demands = [{ bucket: name, weight: weightOfListing(params.limit) }];
     if (params.values) request.principal.authorize('read', name);
     const { admission, monotonicMs } = this.options;
     const share = new BudgetShare(admission.responses);
@@ -73,6 +76,7 @@ export class KeyListHandler {
       if (page.isCutShort) admission.onPageCutShort(monotonicMs());
     }
     request.isIncomplete = page.missing.size > 0;
+    request.demands = [{ bucket: name, weight: page.weight }];
     return page.reply(name, params.end === '' ? EMPTY_END_WARNING : plusWarning(request.query));
   }
 }
@@ -154,6 +158,12 @@ class Page {
       }
       isFirst = false;
     }
+  }
+
+  /** What the page has cost. Each value took a read. */
+  get weight(): number {
+    const values = this.items.filter(({ object }) => object !== undefined).length;
+    return weightOfListing(this.items.length) + values + weightOfBytes(0.75 * this.bytes);
   }
 
   private get isFull(): boolean {

@@ -74,7 +74,8 @@ export interface OperationDoc {
     | 'lock'
     | 'release'
     | 'lease'
-    | 'locate';
+    | 'locate'
+    | 'traffic';
   readonly requestHeaders?: readonly HeaderName[];
   readonly requestBody?: Content;
   readonly responses: Readonly<Record<number, ResponseDoc>>;
@@ -714,7 +715,8 @@ export const OPERATION_DOCS: Record<RouteId, OperationDoc> = {
   },
   traffic: {
     ...clusterDoc('Get the request counts and latencies of this coordinator', trafficSchema),
-    problems: ['internal'],
+    query: 'traffic',
+    problems: ['invalid_parameter', 'internal'],
   },
   access: {
     ...clusterDoc('Get the name and the rights of the caller', accessSchema),

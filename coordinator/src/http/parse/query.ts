@@ -6,6 +6,7 @@ const SWITCHES = new Set([
   'atomic',
   'explain',
   'form',
+  'load',
   'replace',
   'returnvalue',
   'reverse',
@@ -18,7 +19,7 @@ const SWITCHES = new Set([
  * without its `key` a watch covers the bucket, and without `returnvalue` a delete loses the value.
  */
 const MAY_BE_EMPTY = new Set(
-  'atomic cursor explain limit pr pw r replace reverse sloppy timeout values w wait'.split(' '),
+  'atomic cursor explain limit load pr pw r replace reverse sloppy timeout values w wait'.split(' '),
 );
 
 /**

@@ -182,6 +182,15 @@ export function locatesAtomicKey(query: string): boolean {
   return parsed.data.atomic === '1';
 }
 
+/** Returns whether the query of `traffic` asks for the load. That route ignores other parameters. */
+export function wantsLoad(query: string): boolean {
+  if (!query.includes('load')) return false;
+  const schema = queryRulesFor(1).traffic;
+  const parsed = schema.safeParse(parseQuery(query));
+  if (!parsed.success) throw refusalOf(parsed.error.issues[0], schema);
+  return parsed.data.load === '1';
+}
+
 /** The schemas of atomic keys have no quorums, so they are the same for every N. */
 function parseAtomicQuery<S extends z.ZodObject>(query: string, schema: S): z.output<S> {
   const parameters = parseQuery(query);

@@ -17,8 +17,10 @@ import type {
   TransactionService,
 } from '../../service/transactions/service.ts';
 import { checkedIdempotency } from '../../service/write-id.ts';
+import type { Demand } from '../../telemetry/recent-load.ts';
 import { atomicJson } from '../atomic/atomic-key-space.ts';
 import { afterWait, isRetryOf, retryForMsOf } from '../atomic/atomic.ts';
+import { TWO_VISITS, weightOfBytes } from '../demands.ts';
 import { EXPLAIN_HEADER } from '../kv/explained.ts';
 import { EncodedItem, listReply } from '../kv/json-list.ts';
 import { ttlWarning, withWarning } from '../kv/warnings.ts';
@@ -54,6 +56,7 @@ export class TransactionHandler {
       bucket,
       problem: undefined,
     }));
+    request.demands = parsed.map((operation) => demandOf(operation, operation.change?.content));
     eachOperation(parsed, (operation) => authorize(request, operation, head));
     const ruled: (readonly [ParsedOperation, BucketRules | undefined])[] = [];
     for (const operation of parsed) {
@@ -82,6 +85,7 @@ export class TransactionHandler {
     const timing = parseTiming(request);
     const named = await keysOf(request);
     request.operations = named.map(({ bucket }) => ({ op: 'get', bucket, problem: undefined }));
+    request.demands = named.map((each) => demandOf(each, undefined));
     eachOperation(named, (each) => authorize(request, each, timing));
     const reported = await this.options.service.snapshot(
       timing,
@@ -90,6 +94,7 @@ export class TransactionHandler {
     const { result } = reported;
     if (result.kind === 'failed')
       return explained(request, timing, reported, refusal(request, named, reported, result));
+    request.demands = named.map((each, at) => demandOf(each, result.parts[at]?.value));
     const { admission } = this.options;
     const bytes = result.parts.reduce((sum, part) => sum + (part?.value.length ?? 0), 0);
     if (!admission.hasRoomForValues(new BudgetShare(admission.responses), bytes))
@@ -147,6 +152,14 @@ function parseHead(request: HttpRequest): TransactionHead {
     idempotency,
     isRetry: isRetryOf(request, idempotency !== undefined),
     retryForMs: retryForMsOf(request, idempotency !== undefined),
+  };
+}
+
+function demandOf({ bucket, name }: Named, value: Uint8Array | undefined): Demand {
+  return {
+    bucket,
+    key: { kind: 'atomic_key', name },
+    weight: TWO_VISITS + weightOfBytes(value?.length ?? 0),
   };
 }
 
