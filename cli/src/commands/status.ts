@@ -21,6 +21,7 @@ import { jobLines } from '../output/job-lines.ts';
 import { majorityLossWarnings } from '../output/majority-loss.ts';
 import { reapLine } from '../output/reap-line.ts';
 import { zoneLine } from '../output/zone-line.ts';
+import { loadOf, loadTable } from '../support/load.ts';
 import { recentOf, recentTables } from '../support/recent.ts';
 
 type Node = WithStore<NodeInfo>;
@@ -28,9 +29,9 @@ type Node = WithStore<NodeInfo>;
 export function addStatus(program: Command): void {
   const command = program
     .command('status')
-    .summary('show what is unavailable, the nodes, and recent failures and events')
+    .summary('show what is unavailable, the nodes, the load, and recent failures and events')
     .description(
-      'Show what is unavailable, the nodes, and recent failures and events. STATE is two letters: U up, W waiting to be ready, S suspect, D down or ? unknown, and ' +
+      'Show what is unavailable, the nodes, the busiest callers, buckets and keys, and recent failures and events. STATE is two letters: U up, W waiting to be ready, S suspect, D down or ? unknown, and ' +
         'N normal, J joining, L leaving or R refilling a lost disk. KEYS leaves out deleted and expired keys. A line below the nodes shows how much deleted data awaits reaping, and what blocks it. ' +
         'Exits with 6 when keys are unavailable, a node is down, not ready or read-only, or an alarm lasts; standard error says why. ' +
         'Exits with 5 when the coordinator does not respond, or has not received the topology since it started.',
@@ -47,12 +48,12 @@ async function showStatus(options: GlobalOptions): Promise<ExitCode> {
     Promise.all([client.cluster(), client.nodes()]),
   );
   const isBusDown = busOutageOf(cluster) !== undefined;
-  const recent = await recentOf(client);
+  const [recent, load] = await Promise.all([recentOf(client), loadOf(options)]);
   const nodes = withMissingStores(
     listed.map((node) => ({ ...node, status: isBusDown ? 'unknown' : statusOf(node) })),
     recent.events,
   );
-  if (options.o === 'json') await writeJson({ ...documentOf(cluster, nodes), ...recent });
+  if (options.o === 'json') await writeJson({ ...documentOf(cluster, nodes), ...recent, load });
   else {
     const table =
       unavailableLines(cluster, nodes) +
@@ -69,7 +70,7 @@ async function showStatus(options: GlobalOptions): Promise<ExitCode> {
             backupLine(cluster, Date.now()) +
             reapLine(cluster, nodes, Date.now()),
     );
-    await writeData(recentTables(recent, Date.now()));
+    await writeData(loadTable(load) + recentTables(recent, Date.now()));
   }
   const problems = [
     ...outageOf(cluster, nodes),

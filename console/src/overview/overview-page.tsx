@@ -10,13 +10,14 @@ import { formatBytes, formatCount, formatDuration, formatTime } from '../ui/form
 import { useLoad } from '../ui/load.ts';
 import { Notice, PageHeader } from '../ui/parts.tsx';
 import { Loading, reasonOf } from '../ui/states.tsx';
+import { BusiestCard } from './busiest.tsx';
 import { ChangeCard } from './change.tsx';
 import { EventsCard } from './events.tsx';
 import { clusterWarningsOf, type Finding, type Node, verdictOf, warningsOf } from './findings.ts';
 import { loadNodes } from './load-nodes.ts';
 import { NodePage } from './node-page.tsx';
 import { NodesCard } from './nodes.tsx';
-import { TrafficCard } from './traffic.tsx';
+import { TrafficCard, useTraffic } from './traffic.tsx';
 import './overview.css';
 
 const POLL_MS = 2_000;
@@ -76,16 +77,26 @@ function Overview(): VNode {
           {detail}
         </Notice>
       ))}
-      {data?.change && <ChangeCard change={data.change} />}
-      {data?.nodes && <NodesCard nodes={data.nodes} />}
       {isOperator ? (
-        <TrafficCard everyMs={POLL_MS} />
+        <OperatorCards snapshot={data} />
       ) : (
         <Notice tone="info" title="This token may not see the nodes and the traffic.">
           They need the right <code>admin</code> on all buckets.
         </Notice>
       )}
-      {isOperator && <EventsCard everyMs={POLL_MS} />}
+    </>
+  );
+}
+
+function OperatorCards({ snapshot }: { readonly snapshot: Snapshot | undefined }): VNode {
+  const traffic = useTraffic(POLL_MS);
+  return (
+    <>
+      {snapshot?.change && <ChangeCard change={snapshot.change} />}
+      {traffic.data && traffic.error === undefined && <BusiestCard load={traffic.data.load} />}
+      {snapshot?.nodes && <NodesCard nodes={snapshot.nodes} />}
+      <TrafficCard load={traffic} />
+      <EventsCard everyMs={POLL_MS} />
     </>
   );
 }

@@ -47,6 +47,28 @@ describe.skipIf(NO_CHROMIUM)('the overview', () => {
       .toEqual(['0', '0', '0', '0']);
   });
 
+  it('the overview names the busiest key, as text, once the load is heavy', async () => {
+    const page = await open(`${url}/console`);
+    const card = region(page, 'Busiest callers, buckets and keys');
+    await page.getByRole('figure').first().waitFor();
+    expect(await card.count()).toBe(0);
+    const key = `<img src=x onerror=alert(1)>\u001b${'x'.repeat(900)}`;
+    const operations = Array.from({ length: 250 }, () => ({ op: 'get', bucket: 'busy', key, atomic: true }));
+    const init = { method: 'POST', headers: { 'content-type': 'application/json' } };
+    for (let i = 0; i < 8; i++)
+      await fetch(`${url}/v1/batch`, { ...init, body: JSON.stringify({ operations }) });
+    await expect
+      .poll(() => card.getByRole('row').last().getByRole('cell').allInnerTexts(), PATIENCE)
+      .toEqual([
+        'atomic key',
+        `${key.replace('\u001b', 'U+001B')} in busy`,
+        '2,000',
+        expect.any(String),
+        '0',
+      ]);
+    await expectToFit(page, 'overview-busiest');
+  });
+
   it('the overview shows a lasting alarm and an expired certificate', async () => {
     const page = await open(`${url}/console`);
     const alarms = [{ name: 'drain_refused', text: 'storage-2 cannot leave.', processes: ['storage-2'] }];

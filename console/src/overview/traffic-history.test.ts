@@ -55,3 +55,9 @@ it('the response of an earlier release, which has no history, adds no traffic', 
   const { history: _, ...earlier } = gets('old', [0, 10], {});
   expect(recentOf(earlier as Traffic)).toMatchObject({ points: [], coordinators: 0 });
 });
+
+it('the load leaves out a coordinator that has not answered lately', () => {
+  const load = { total: 5, refused: 0, busiest: [] };
+  const responses = [60, 80, 100].map((until) => ({ ...gets(`${until}`, [0, until], {}), load }));
+  expect(recentOf(...responses).load).toMatchObject({ coordinators: 2, total: 10 });
+});

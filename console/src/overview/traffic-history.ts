@@ -1,3 +1,4 @@
+import { combined, type CombinedLoad } from '@circlet/api/busiest.ts';
 import type { Traffic } from '@circlet/api/traffic.ts';
 
 const KINDS = ['reads', 'writes', 'bulk', 'failed'] as const;
@@ -45,9 +46,13 @@ export interface Recent {
   readonly failures: readonly Failure[];
   /** The end of the last interval in which a request failed. */
   readonly lastFailedMs: number | undefined;
+  /** Of the last minute, and of the coordinators that have answered lately. */
+  readonly load: CombinedLoad;
 }
 
 const KEEP_MS = 15 * 60_000;
+/** An older response would blame a caller for a load that may be over. */
+const LOAD_KEEP_MS = 30_000;
 /** An interval that has only just begun would turn one request into a spike. */
 const MEASURED_MS_MIN = 2_000;
 
@@ -76,6 +81,7 @@ export class TrafficHistory {
     );
     const count = (kind: Kind): number => sum(intervals.map((each) => sum(countsOf(each, kind))));
     const failures = intervals.filter((each) => sum(countsOf(each, 'failed')) > 0);
+    const fresh = responses.filter(({ history }) => Date.parse(history.until) >= this.untilMs - LOAD_KEEP_MS);
     return {
       points: points.toSorted((a, b) => a.atMs - b.atMs),
       coordinators: responses.length,
@@ -83,6 +89,7 @@ export class TrafficHistory {
       failed: count('failed'),
       failures: failuresOf(responses),
       lastFailedMs: failures.length === 0 ? undefined : Math.max(...failures.map(({ endMs }) => endMs)),
+      load: combined(fresh.flatMap(({ load }) => load ?? [])),
     };
   }
 

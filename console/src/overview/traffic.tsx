@@ -3,7 +3,7 @@ import type { VNode } from 'preact';
 import { type Session, useSession } from '../shell/session.ts';
 import { Chart, type Series } from '../ui/chart.tsx';
 import { formatCount, formatDuration, formatNumber, formatTime, plural } from '../ui/format.ts';
-import { useLoad } from '../ui/load.ts';
+import { type Load, useLoad } from '../ui/load.ts';
 import { Card, Notice, Table } from '../ui/parts.tsx';
 import { Loaded } from '../ui/states.tsx';
 import { TraceLink } from '../ui/trace-link.tsx';
@@ -19,18 +19,21 @@ const COLORS: Readonly<Record<Kind, string>> = {
   failed: 'var(--bad)',
 };
 
-export function TrafficCard({ everyMs }: { readonly everyMs: number }): VNode {
+export function useTraffic(everyMs: number): Load<Recent> {
   const session = useSession();
   const history = histories.get(session) ?? new TrafficHistory();
   histories.set(session, history);
-  const load = useLoad(
+  return useLoad(
     async (signal) => {
-      history.add(await session.getJson<Traffic>('/v1/cluster/traffic', signal));
+      history.add(await session.getJson<Traffic>('/v1/cluster/traffic?load=1', signal));
       return history.recent;
     },
     [session],
     { everyMs },
   );
+}
+
+export function TrafficCard({ load }: { readonly load: Load<Recent> }): VNode {
   const coordinators = load.data?.coordinators ?? 1;
   const through =
     coordinators > 1 ? `the ${coordinators} coordinators that have answered this page` : 'this coordinator';

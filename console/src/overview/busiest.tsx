@@ -1,0 +1,63 @@
+import { formatPercent } from '@circlet/api/availability.ts';
+import { type CombinedLoad, coverageOf, LABELS, notable } from '@circlet/api/busiest.ts';
+import type { BusyEntry } from '@circlet/api/traffic.ts';
+import type { VNode } from 'preact';
+import { Name } from '../keys/names.tsx';
+import { formatCount } from '../ui/format.ts';
+import { Card, Table } from '../ui/parts.tsx';
+
+/** Names who causes the load, and who is refused. It is absent while the load is light and nothing is refused. */
+export function BusiestCard({ load }: { readonly load: CombinedLoad }): VNode | null {
+  const entries = notable(load);
+  if (entries.length === 0) return null;
+  const refused = load.refused === 0 ? '' : `, of which ${formatCount(load.refused)} got 429`;
+  return (
+    <Card
+      title="Busiest callers, buckets and keys"
+      hint={`The load of the last minute through ${coverageOf(load)} is ${formatCount(load.total)}${refused}. A small get or put counts 1.`}
+    >
+      <Table label="Load">
+        <thead>
+          <tr>
+            <th scope="col">Kind</th>
+            <th scope="col">Name</th>
+            {['Load', 'Share', 'Got 429'].map((title) => (
+              <th key={title} scope="col" class="num">
+                {title}
+              </th>
+            ))}
+          </tr>
+        </thead>
+        <tbody class="busiest">
+          {entries.map((entry) => (
+            <tr key={JSON.stringify([entry.kind, entry.bucket, entry.name, entry.id])}>
+              <td>{LABELS[entry.kind] ?? entry.kind}</td>
+              <NameCell entry={entry} />
+              <td class="num">{formatCount(entry.load)}</td>
+              <td class="num">{formatPercent(entry.load / load.total)}</td>
+              <td class="num">{formatCount(entry.refused)}</td>
+            </tr>
+          ))}
+        </tbody>
+      </Table>
+    </Card>
+  );
+}
+
+function NameCell({ entry: { name, bucket } }: { readonly entry: BusyEntry }): VNode {
+  return (
+    <td>
+      {name === undefined ? (
+        <span class="muted">(hidden without the right "read")</span>
+      ) : (
+        <Name text={name} />
+      )}
+      {bucket !== undefined && (
+        <>
+          <span class="muted"> in </span>
+          <Name text={bucket} />
+        </>
+      )}
+    </td>
+  );
+}
