@@ -126,15 +126,13 @@ describe('presence seals', () => {
     expect(presence.read(new Reader(bytes))).toEqual(good);
   });
 
-  // The sealed fields are concatenated, so the boundary between them must be unambiguous.
-  it("a presence's seal is invalid for another name and disk", () => {
-    fc.assert(
-      fc.property(fc.stringMatching(/^[a-z0-9]{1,20}$/), fc.nat({ max: 15 }), (name, n) => {
-        const announcement = { ...ANNOUNCEMENT, name: `a${n.toString(16)}`, disk: disk(n) };
-        const moved = { ...announcement, name, disk: disk(n + 1) };
-        expect(hasValidSeal(KEY, { ...moved, seal: withSeal(KEY, announcement).seal })).toBe(false);
-      }),
-    );
+  // The sealed fields are concatenated, and each pair below would give the same bytes without a separator.
+  it.each([
+    ['name and disk', { name: 'a', disk: `b${disk(1)}` }],
+    ['disk and config', { disk: disk(1).slice(0, -1), config: `1${ANNOUNCEMENT.config}` }],
+  ])("a presence's seal is invalid after the boundary between its %s is moved", (_, moved) => {
+    const sealed = withSeal(KEY, { ...ANNOUNCEMENT, name: 'ab', disk: disk(1) });
+    expect(hasValidSeal(KEY, { ...sealed, ...moved })).toBe(false);
   });
 });
 

@@ -1,9 +1,11 @@
-import { readFileSync } from 'node:fs';
+import { globSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect, it } from 'vitest';
+import type { Mutant } from './mutant.ts';
 import { MUTANTS } from './mutants.ts';
 
 const ROOT = join(import.meta.dirname, '../../..');
+const NAMES = MUTANTS.map(({ name }) => name);
 
 it.each(MUTANTS)('the text that mutant $name replaces occurs exactly once in $file', (mutant) => {
   for (const { file, from, to } of [mutant, mutant.and ?? []].flat()) {
@@ -13,7 +15,18 @@ it.each(MUTANTS)('the text that mutant $name replaces occurs exactly once in $fi
   }
 });
 
-it('there are at least forty mutants, with distinct names', () => {
-  expect(new Set(MUTANTS.map(({ name }) => name)).size).toBe(MUTANTS.length);
-  expect(MUTANTS.length).toBeGreaterThanOrEqual(40);
+it('no two mutants have the same name', () => {
+  expect(NAMES.filter((name, i) => NAMES.indexOf(name) !== i)).toEqual([]);
+});
+
+it.each(globSync('*-mutants.ts', { cwd: import.meta.dirname }))('every mutant of %s is run', async (file) => {
+  const lists: Record<string, readonly Mutant[]> = await import(join(import.meta.dirname, file));
+  const names = Object.values(lists).flatMap((list) => list.map(({ name }) => name));
+  expect(names).not.toEqual([]);
+  expect(names.filter((name) => !NAMES.includes(name))).toEqual([]);
+});
+
+it('every mutant that has a killing seed still exists', () => {
+  const seeds: object = JSON.parse(readFileSync(join(import.meta.dirname, 'killing-seeds.json'), 'utf8'));
+  expect(Object.keys(seeds).filter((name) => !NAMES.includes(name))).toEqual([]);
 });

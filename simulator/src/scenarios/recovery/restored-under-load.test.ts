@@ -29,27 +29,32 @@ it('restoring a day-old backup under load loses no newer write and brings no del
 
   const last = new Map<number, ClientCall>();
   const values = new Map<number, string>();
-  const write = (n: number) => {
+  /** Returns whether it has sent a put. The key's next put, or the end of the test, checks that it was acknowledged. */
+  const write = (n: number): boolean => {
     const i = n % KEYS.length;
     const before = last.get(i);
-    if (isDeleted(i) || before?.isDone === false) return;
+    if (isDeleted(i) || before?.isDone === false) return false;
     const context = before === undefined ? contexts[i] : story.written(before);
     values.set(i, `load ${n}`);
     last.set(i, story.put('p', `load ${n}`, { key: KEYS[i] ?? story.key, ...(context && { context }) }));
+    return true;
   };
-  let written = 0;
-  const loadFor = (ms: number) => {
-    for (const end = written + ms / 50; written < end; written++) {
-      write(written);
+  let tick = 0;
+  /** Returns how many puts it has sent: 15 a second, unless some wait for their response. */
+  const loadFor = (ms: number): number => {
+    let puts = 0;
+    for (const end = tick + ms / 50; tick < end; tick++) {
+      if (write(tick)) puts++;
       world.run(50);
     }
+    return puts;
   };
   loadFor(2_000);
   world.crash(A);
-  loadFor(2_000);
+  expect(loadFor(2_000)).toBeGreaterThanOrEqual(25);
   world.restore(A, backup);
   world.start(A);
-  loadFor(30_000);
+  expect(loadFor(30_000)).toBeGreaterThanOrEqual(400);
   expect(world.until(() => world.memberState(A) === 'active', 300_000)).toBeDefined();
   loadFor(2_000);
 
@@ -58,5 +63,4 @@ it('restoring a day-old backup under load loses no newer write and brings no del
     if (call !== undefined) story.written(call);
     expect(story.found(story.get('p', { key, r: 3 })).values).toEqual(isDeleted(i) ? [] : [values.get(i)]);
   });
-  expect(written).toBeGreaterThan(700);
 });
