@@ -1,12 +1,13 @@
 import type { ReadResult } from '@circlet/coordinator/core/client.ts';
 import { asOf } from '@circlet/shared/causality/expiry.ts';
 import { expiryOf } from '@circlet/shared/causality/ttl.ts';
-import { liveSiblings, type Sibling } from '@circlet/shared/causality/key-state.ts';
+import { liveSiblings, type Sibling, type WriteId } from '@circlet/shared/causality/key-state.ts';
 import { decodeState } from '@circlet/shared/causality/state-codec.ts';
 import { equalBytes } from '@circlet/shared/codec/bytes.ts';
 import { TTL_SECONDS_MAX } from '@circlet/shared/protocol/limits.ts';
 import type { Message } from '@circlet/shared/protocol/message.ts';
 import type { Ring } from '@circlet/shared/ring/topology.ts';
+import type { Copies } from '../checks/copies.ts';
 import type { WriteRecord } from '../checks/key-ledger.ts';
 import { countsOf } from '../checks/resizes.ts';
 import type { ClientCall } from '../world/call.ts';
@@ -16,12 +17,14 @@ import type { ClientsOptions, Operation, PlanKey } from './operation.ts';
 import type { ResponseChecks } from './response-checks.ts';
 import type { Tally } from './tally.ts';
 
-interface Touch {
+export interface Touch {
   readonly name: string;
   readonly key: PlanKey;
   readonly atMs: number;
   readonly expiresAtMs: number;
   readonly sentMs: number;
+  /** The writes that every owner had by then. */
+  readonly onAllOwners: ReadonlySet<WriteId>;
   /** The most that its read can have taken, once it is acknowledged. */
   tookMs: number;
   /** When it was acknowledged, if majorities of the owners served it. */
@@ -57,7 +60,7 @@ export class Touches {
 
   begin(operation: Operation): void {
     const { key, step, client } = operation;
-    const { story } = this.options;
+    const { story, watch } = this.options;
     const { ttlSeconds = 0 } = step;
     const atMs = story.wallMs;
     const touch: Touch = {
@@ -66,6 +69,7 @@ export class Touches {
       atMs,
       expiresAtMs: ttlSeconds === 0 ? Number.POSITIVE_INFINITY : atMs + 1000 * ttlSeconds,
       sentMs: story.world.nowMs,
+      onAllOwners: writesOnAllOwners(watch.copies, key.key),
       tookMs: 0,
       settledMs: Number.POSITIVE_INFINITY,
       endedMs: Number.POSITIVE_INFINITY,
@@ -125,18 +129,10 @@ export class Touches {
       const record = key.ledger.find(sibling.writeId);
       const isTouched = hasExpiryOf(touch, sibling);
       // After a reap round the touch reads again, and must not undo what has happened since its first read.
-      if (!isTouched && metRound && this.changedDuring(touch, sibling, record)) continue;
+      if (!isTouched && metRound && changedDuring(touch, sibling, record, this.touches)) continue;
       if (record !== undefined) touch.values.add(record);
       if (!isTouched) this.options.blame('I1', `${key.name}: ${name} left a value untouched`);
     }
-  }
-
-  /** Whether the value has its expiry from a put or another touch that may have taken effect after this one. */
-  private changedDuring(touch: Touch, sibling: Sibling, record: WriteRecord | undefined): boolean {
-    if (record !== undefined && (record.outcome !== 'ok' || record.okMs >= touch.sentMs)) return true;
-    return this.touches.some(
-      (other) => other.key === touch.key && other.endedMs >= touch.sentMs && hasExpiryOf(other, sibling),
-    );
   }
 
   private isStrict({ request: { quorum }, ring }: ClientCall, size: 'r' | 'w'): boolean {
@@ -163,6 +159,28 @@ export class Touches {
     }
     return false;
   }
+}
+
+/** Whether the value has its expiry from a put or another touch that may have taken effect after this one's first read. */
+export function changedDuring(
+  touch: Touch,
+  sibling: Sibling,
+  put: Pick<WriteRecord, 'outcome' | 'okMs'> | undefined,
+  touches: readonly Touch[],
+): boolean {
+  const wasAcknowledged = put?.outcome === 'ok' && put.okMs < touch.sentMs;
+  // Age alone settles no put. One that has failed can lie on a single replica for long, where only the second read finds it.
+  if (put !== undefined && !wasAcknowledged && !touch.onAllOwners.has(sibling.writeId)) return true;
+  return touches.some(
+    (other) => other.key === touch.key && other.endedMs >= touch.sentMs && hasExpiryOf(other, sibling),
+  );
+}
+
+export function writesOnAllOwners(copies: Copies, key: Uint8Array): ReadonlySet<WriteId> {
+  const idsOn = (owner: string) =>
+    copies.rowOf(owner, key)?.state.siblings.map(({ writeId }) => writeId) ?? [];
+  const [first = [], ...others] = copies.ownersOf(key).map(idsOn);
+  return new Set(first.filter((id) => others.every((ids) => ids.includes(id))));
 }
 
 function hasExpiryOf({ expiresAtMs, tookMs }: Touch, sibling: Sibling): boolean {

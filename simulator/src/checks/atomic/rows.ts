@@ -153,8 +153,14 @@ export class AtomicRows {
 }
 
 /** A version without an ETag matches any value of its revision. */
-function isAtOrAfter({ value, hasIntent }: StoredVote, version: Version): boolean {
+export function isAtOrAfter(vote: StoredVote, version: Version): boolean {
+  const { value } = vote;
   const revision = value?.revision ?? 0n;
-  if (revision !== version.revision) return revision > version.revision || hasIntent === true;
+  if (revision !== version.revision) return revision > version.revision || isIntended(vote, version);
   return version.etag === undefined || version.etag === value?.etag;
+}
+
+/** A get shows a transaction's write as soon as the primary has committed. Until the apply, only its intent holds it. */
+function isIntended({ intended }: StoredVote, { etag, revision }: Version): boolean {
+  return intended !== undefined && intended.etag === etag && intended.leastRevision <= revision;
 }

@@ -4,6 +4,7 @@ import { type Ballot, compareBallots } from '@circlet/shared/atomic/ballot.ts';
 import { registerOf, valueOf } from '@circlet/shared/atomic/register.ts';
 import { revisionNumber } from '@circlet/shared/atomic/revision.ts';
 import { emptyState, type KeyState, type Sibling } from '@circlet/shared/causality/key-state.ts';
+import { type Intent, isOnPrimary } from '@circlet/shared/transaction/intent.ts';
 import { resolved } from '@circlet/shared/transaction/resolve.ts';
 import { etagOfTag } from '@circlet/coordinator/core/atomic/etag.ts';
 import { canonical, type Json } from './model.ts';
@@ -15,8 +16,14 @@ export interface StoredVote {
   readonly counter: number;
   /** Undefined for a claim. */
   readonly value: StoredValue | undefined;
-  /** Whether the value has an intent, which a commit on another key may have made the key's value. */
-  readonly hasIntent?: boolean;
+  /** Set if the value has an intent to write, which a commit on another key may have made the key's value. */
+  readonly intended?: IntendedVersion | undefined;
+}
+
+export interface IntendedVersion {
+  readonly etag: string;
+  /** The commit raises it to the highest revision among the transaction's keys. */
+  readonly leastRevision: bigint;
 }
 
 export interface StoredValue {
@@ -41,7 +48,13 @@ export function voteOf(sibling: Sibling, generation: string): StoredVote {
     content: content && contentOf(content.body),
     expiresAtMs: content?.expiresAtMs,
   };
-  return { ballot, counter, value, hasIntent: stored.intent !== undefined };
+  return { ballot, counter, value, intended: intendedBy(stored.intent) };
+}
+
+/** A check intends no version, and a delete none that a response names. */
+function intendedBy(intent: Intent | undefined): IntendedVersion | undefined {
+  if (intent?.write?.content === undefined || isOnPrimary(intent)) return undefined;
+  return { etag: etagOfTag(intent.id), leastRevision: revisionNumber(intent.write.revision) };
 }
 
 export function compareVotes(a: StoredVote, b: StoredVote): number {
