@@ -32,6 +32,13 @@ const WRITE = 'w'.repeat(16);
  * `pods`.
  */
 function written(...pods: readonly string[]) {
+  const cluster = stored(pods);
+  cluster.ledger.conclude(cluster.record, 'ok', 10, 2, 2);
+  return cluster;
+}
+
+/** The same, before the write has an outcome. */
+function stored(pods: readonly string[], replicas = 3) {
   const blamed: string[] = [];
   const clock = { ms: 0 };
   const ledger = new KeyLedger(
@@ -56,11 +63,11 @@ function written(...pods: readonly string[]) {
   const losses = new Losses(copies, options);
   const members = ['a', 'b', 'c'].map((name) => ({ name, zone: 'z', weight: 1 }));
   const disks = [1, 2, 3].map((n) => n.toString(16).padStart(32, '0'));
-  const founding = { cluster: 'sim', vnodes: 2, replicas: 3, members };
+  const founding = { cluster: 'sim', vnodes: 2, replicas, members };
   const founded = foundTopology(sipKey(new Uint8Array(16)), founding, disks);
   copies.topologies.recorded('a', encodeTopology(founded));
   const by = { name: 'd', zone: 'z', weight: 1, disk: '9'.repeat(32) };
-  const filling = beginChange(founded, { kind: 'replace', name: 'c', isDead: false, by });
+  const filling = () => beginChange(founded, { kind: 'replace', name: 'c', isDead: false, by });
   const record = ledger.attempt({
     writeId: WRITE,
     name: 'w',
@@ -73,14 +80,18 @@ function written(...pods: readonly string[]) {
   });
   const take = (pod: string) => copies.diskOf(pod).rows.set(NAME, HELD);
   for (const pod of pods) take(pod);
-  ledger.conclude(record, 'ok', 10, 2, 2);
   return {
+    ledger,
+    owners: copies.ownersOf(KEY),
     record,
     blamed,
     take,
     /** Moves the slot of c to d. */
     move: (phase: 'filling' | 'switching') =>
-      copies.topologies.recorded('a', encodeTopology(phase === 'filling' ? filling : switchReads(filling))),
+      copies.topologies.recorded(
+        'a',
+        encodeTopology(phase === 'filling' ? filling() : switchReads(filling())),
+      ),
     hint: (pod: string, hintSlots: number) => copies.diskOf(pod).hints.set(NAME, { ...HELD, hintSlots }),
     placement: new Placement(copies, losses, options),
     refills: new Refills(copies, losses, options),
@@ -98,7 +109,7 @@ function written(...pods: readonly string[]) {
      */
     acknowledge: (isKnownToC: boolean) => {
       const ring = must(copies.topologies.newest, 'the cluster is founded');
-      if (isKnownToC) copies.topologies.recorded('c', encodeTopology(finishChange(switchReads(filling))));
+      if (isKnownToC) copies.topologies.recorded('c', encodeTopology(finishChange(switchReads(filling()))));
       new Placement(copies, losses, options).checkAcknowledged(KEY, record, TWO_COPIES, 0, [ring]);
     },
     lose: (pod: string) => losses.loseDisk(pod, () => void copies.diskOf(pod).rows.delete(NAME)),
@@ -124,25 +135,160 @@ const HELD: StoredEntry = {
   bytes: new Uint8Array(),
 };
 
-describe('lost disks', () => {
-  it('losing a disk lowers the required copies only when too few remain', () => {
-    const { record, lose } = written('a', 'b', 'c');
+describe('the rule "destroyed copy"', () => {
+  it('excuses each copy that a fault destroys, and the write with its last one', () => {
+    const { record, lose } = written('a', 'b');
     lose('a');
-    expect(record).toMatchObject({ copies: 2, isLost: false });
-    lose('b');
     expect(record).toMatchObject({ copies: 1, isLost: false });
-    lose('c');
+    lose('b');
     expect(record).toMatchObject({ copies: 0, isLost: true });
   });
 
-  it('a repaired copy counts again when another disk is lost', () => {
+  it('does not excuse a copy that a spare one replaces', () => {
+    const { record, lose } = written('a', 'b', 'c');
+    lose('a');
+    expect(record).toMatchObject({ copies: 2, isLost: false });
+  });
+
+  it('does not excuse a copy that has been repaired since its loss', () => {
     const { record, lose, take } = written('a', 'b');
     lose('a');
     take('a');
+    take('c');
     lose('b');
-    expect(record).toMatchObject({ copies: 1, isLost: false });
+    expect(record).toMatchObject({ copies: 2, isLost: false });
+  });
+});
+
+describe('the rule "damaged slot"', () => {
+  it.each([
+    { does: 'excuses', lost: 'd', whose: 'has lost its disk', copies: 1 },
+    { does: 'does not excuse', lost: 'b', whose: 'is only not filled yet', copies: 2 },
+  ])('$does the copy of a moving slot whose transition replica $whose', ({ lost, copies }) => {
+    const { record, move, lose } = written('a', 'c');
+    move('filling');
+    lose(lost);
+    expect(record.copies).toBe(copies);
+  });
+});
+
+describe('the rule "unfilled slot"', () => {
+  it('excuses a destroyed copy although the old owner of a filling slot has a spare one', () => {
+    const { record, move, lose } = written('a', 'b', 'c');
+    move('filling');
+    lose('a');
+    expect(record.copies).toBe(1);
   });
 
+  it.each([
+    {
+      what: 'a copy if the new owner has the spare one too',
+      phase: 'filling',
+      with: ['c', 'd'],
+      lost: ['a'],
+      copies: 2,
+    },
+    { what: 'a copy once reads have switched', phase: 'switching', with: ['d'], lost: ['a'], copies: 2 },
+    { what: 'the last copy', phase: 'filling', with: ['c'], lost: ['a', 'b'], copies: 1 },
+  ] as const)('does not excuse $what', (each) => {
+    const { record, move, lose } = written('a', 'b', ...each.with);
+    move(each.phase);
+    for (const pod of each.lost) lose(pod);
+    expect(record).toMatchObject({ copies: each.copies, outcome: 'ok' });
+  });
+});
+
+describe('the rule "forgetful owner"', () => {
+  it('excuses an owner that was rolled back, even if a hint for it has the write', () => {
+    const { record, hint, putBack: rollBack } = written('a', 'b');
+    hint('c', 0b111);
+    rollBack('a');
+    expect(record).toMatchObject({ okOwners: 1, copies: 2 });
+  });
+
+  it.each([
+    { what: 'the same owner twice', with: ['a', 'b'], owners: 1 },
+    { what: 'an owner that a spare one replaces', with: ['a', 'b', 'c'], owners: 2 },
+  ])('does not excuse $what', (each) => {
+    const { record, putBack: rollBack } = written(...each.with);
+    rollBack('a');
+    rollBack('a');
+    expect(record.okOwners).toBe(each.owners);
+  });
+
+  it('does not excuse a node that detects its loss, never had the write, or is no owner', () => {
+    const { record, lose, putBack: rollBack } = written('a', 'b', 'd');
+    lose('a');
+    rollBack('c');
+    rollBack('d');
+    expect(record.okOwners).toBe(2);
+  });
+});
+
+describe('the rule "only a hint left"', () => {
+  it.each([
+    { does: 'excuses', replicas: 1, okOwners: 0 },
+    { does: 'does not excuse', replicas: 2, okOwners: 1 },
+  ])('$does the one owner that had the write when N is $replicas', ({ replicas, okOwners }) => {
+    const { ledger, record, owners, take, hint, lose } = stored([], replicas);
+    const owner = must(owners[0], 'an owner');
+    take(owner);
+    hint(
+      must(
+        ['a', 'b', 'c'].find((pod) => !owners.includes(pod)),
+        'a fallback',
+      ),
+      0b1,
+    );
+    ledger.conclude(record, 'ok', 10, 1, 1);
+    lose(owner);
+    expect(record).toMatchObject({ okOwners, copies: 1 });
+  });
+});
+
+describe('the rule "forgetful owner under the other N"', () => {
+  it.each([
+    { does: 'excuses', fault: 'putBack', how: 'serves unaware of its loss', owners: 1 },
+    { does: 'does not excuse', fault: 'lose', how: 'detects its loss', owners: 2 },
+  ] as const)('$does a node that $how', ({ fault, owners }) => {
+    const cluster = stored(['a', 'b', 'd']);
+    cluster.ledger.conclude(cluster.record, 'ok', 10, 2, 2, { owners: 2, copies: 2 });
+    cluster[fault]('d');
+    expect(cluster.record).toMatchObject({ okOwners: 2, otherSide: { owners } });
+  });
+});
+
+describe('the rule "acknowledgement in flight"', () => {
+  it.each([
+    { does: 'excuses the copy and the owner', fault: 'putBack', pod: 'a', copies: 1, okOwners: 1 },
+    {
+      does: 'does not excuse the owner if it detects the loss',
+      fault: 'lose',
+      pod: 'a',
+      copies: 1,
+      okOwners: 2,
+    },
+    { does: 'does not excuse a node without the write', fault: 'putBack', pod: 'c', copies: 2, okOwners: 2 },
+  ] as const)('after a fault before the response, it $does', ({ fault, pod, copies, okOwners }) => {
+    const cluster = stored(['a', 'b']);
+    cluster[fault](pod);
+    cluster.ledger.conclude(cluster.record, 'ok', 10, 2, 2);
+    expect(cluster.record).toMatchObject({ copies, okOwners });
+  });
+});
+
+describe('the rule "unacknowledged write"', () => {
+  it.each([
+    { does: 'excuses a write whose last copy is destroyed', on: ['a'], isLost: true },
+    { does: 'does not excuse a write that has another copy', on: ['a', 'b'], isLost: false },
+  ])('$does', ({ on, isLost }) => {
+    const { record, lose } = stored(on);
+    lose('a');
+    expect(record.isLost).toBe(isLost);
+  });
+});
+
+describe('lost disks', () => {
   it('one remaining hint counts as one copy, however many slots it is for', () => {
     const { record, hint, lose, placement, blamed } = written('a');
     hint('b', 0b111);
@@ -160,22 +306,6 @@ describe('lost disks', () => {
     expect(blamed).toEqual(['I10 w is now on 1 disks, but 2 copies were acknowledged']);
   });
 
-  it.each([
-    { phase: 'filling', with: ['c'], lost: ['a'], copies: 1 },
-    { phase: 'filling', with: ['c', 'd'], lost: ['a'], copies: 2 },
-    { phase: 'filling', with: ['c'], lost: ['a', 'b'], copies: 1 },
-    { phase: 'switching', with: ['d'], lost: ['a'], copies: 2 },
-    { phase: 'switching', with: ['d'], lost: ['a', 'b'], copies: 1 },
-  ] as const)(
-    '$copies copies stay required when $lost are lost and $with of a $phase slot have the write',
-    (each) => {
-      const { record, move, lose } = written('a', 'b', ...each.with);
-      move(each.phase);
-      for (const pod of each.lost) lose(pod);
-      expect(record).toMatchObject({ copies: each.copies, outcome: 'ok' });
-    },
-  );
-
   it('after a disk loss, other missing copies and dropping the last copy are still violations (I10)', () => {
     const { lose, vanish, placement, blamed } = written('a', 'b', 'c');
     lose('a');
@@ -188,33 +318,6 @@ describe('lost disks', () => {
     vanish('c');
     placement.checkDropped('d', KEY, HELD);
     expect(blamed.slice(1)).toEqual(['I10 d dropped w, which no owner has']);
-  });
-});
-
-describe('rolled-back disks', () => {
-  it('a rolled-back disk counts as one owner fewer, even if a hint for it has the write', () => {
-    const { record, hint, putBack: rollBack } = written('a', 'b');
-    hint('c', 0b111);
-    rollBack('a');
-    expect(record).toMatchObject({ okOwners: 1, copies: 2 });
-  });
-
-  it.each([
-    { with: ['a', 'b'], owners: 1 },
-    { with: ['a', 'b', 'c'], owners: 2 },
-  ])('$owners owners must return a write that $with had, however often one disk is rolled back', (each) => {
-    const { record, putBack: rollBack } = written(...each.with);
-    rollBack('a');
-    rollBack('a');
-    expect(record.okOwners).toBe(each.owners);
-  });
-
-  it('a fault excuses no strict read if the node never had the write, is not an owner, or detects the loss', () => {
-    const { record, lose, putBack: rollBack } = written('a', 'b', 'd');
-    rollBack('c');
-    rollBack('d');
-    lose('a');
-    expect(record.okOwners).toBe(2);
   });
 });
 

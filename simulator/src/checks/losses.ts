@@ -5,6 +5,7 @@ import type { Ring } from '@circlet/shared/ring/topology.ts';
 import { Bits } from './bits.ts';
 import { closureOf, type Copies, copiesOf, countOf, isCovered, NO_NODE, type Spread } from './copies.ts';
 import type { KeyLedger, WriteRecord } from './key-ledger.ts';
+import { excuse } from './loss-rules.ts';
 import { isGivenUp, isPresent, slotsOf } from './topologies.ts';
 import type { WatchOptions } from './watch-options.ts';
 
@@ -221,80 +222,41 @@ export class Losses {
     };
   }
 
-  /**
-   * Returns the writes that the pod had but now omits from read quorums, and the writes that each owner
-   * returns. A node that is unaware of a rollback replies from its row alone, whatever hints wait
-   * for it. A node that knows of its loss does not count towards quorums.
-   */
-  private readResults(
-    ledger: KeyLedger,
-    key: Uint8Array,
-    pod: string,
-    staysAuthoritative: boolean,
-  ): { forgotten: Bits; omitted: Bits; returnedBy: Bits[] } {
-    const owners = this.copies.ownersOf(key);
-    const returned = (owner: string) => closureOf(ledger, this.copies.rowOf(owner, key)?.state ?? emptyState);
-    const lost = this.lostRows.get(`${pod}/${latin1(key)}`) ?? emptyState;
-    const forgotten = staysAuthoritative ? closureOf(ledger, lost).removeAll(returned(pod)) : new Bits();
-    return {
-      forgotten,
-      omitted: owners.includes(pod) ? forgotten : new Bits(),
-      // During a move, the current owners are not the ones that will be read.
-      returnedBy: this.copies.topologies.newest?.isMoving ? [] : owners.map(returned),
-    };
+  /** Returns the writes that the pod's row stores or has superseded. */
+  private writesOn(pod: string, ledger: KeyLedger, key: Uint8Array): Bits {
+    return closureOf(ledger, this.copies.rowOf(pod, key)?.state ?? emptyState);
   }
 
-  private weaken(
-    ledger: KeyLedger,
-    before: Spread,
-    key: Uint8Array,
-    pod: string,
-    staysAuthoritative: boolean,
-  ): void {
+  /** Measures what a fault on the pod has done to each write of the key, and leaves the judgement to {@link excuse}. */
+  private weaken(ledger: KeyLedger, before: Spread, key: Uint8Array, pod: string, isUnaware: boolean): void {
+    const { newest } = this.copies.topologies;
     const after = this.copies.spreadOf(key);
-    // Other nodes may rely on what a new owner reported before it lost data, and read from it as it is.
-    const remainingCopies = this.copyCounter(ledger, key, after, (node) => this.hasRecentLoss(node, key));
-    const isFilling = this.copies.topologies.newest?.topology.move?.phase === 'filling';
-    const completeCopies = this.copyCounter(ledger, key, after, () => isFilling);
-    const { forgotten, omitted, returnedBy } = this.readResults(ledger, key, pod, staysAuthoritative);
+    const withoutDamagedSlots = this.copyCounter(ledger, key, after, (node) => this.hasRecentLoss(node, key));
+    const isFilling = newest?.topology.move?.phase === 'filling';
+    const withoutUnfilledSlots = this.copyCounter(ledger, key, after, () => isFilling);
+    const lost = this.lostRows.get(`${pod}/${latin1(key)}`) ?? emptyState;
+    const forgotten = isUnaware
+      ? closureOf(ledger, lost).removeAll(this.writesOn(pod, ledger, key))
+      : new Bits();
+    const owners = this.copies.ownersOf(key);
+    const returnedBy = newest?.isMoving ? [] : owners.map((owner) => this.writesOn(owner, ledger, key));
     for (const record of ledger.writes) {
-      const had = copiesOf(before, record);
-      const has = remainingCopies(record);
       const slots = countOf(before.slots, record);
-      if (record.outcome === 'ok' && slots < record.copies) {
+      if (record.outcome === 'ok' && slots < record.copies)
         this.options.blame(
           'I1',
           `${record.name} has ${slots} copies, but ${record.copies} were acknowledged`,
         );
-      }
-      const { otherSide } = record;
-      if (forgotten.has(record.index))
-        record.otherSide = { ...otherSide, owners: Math.max(0, otherSide.owners - 1) };
-      // With N=1, the write may be left only in a hint, which no strict read sees.
-      const isOnlyHinted =
-        returnedBy.length === 1 &&
-        record.okOwners > 0 &&
-        countOf(returnedBy, record) === 0 &&
-        this.copies.ownersOf(key).includes(pod);
-      const isOmitted = omitted.has(record.index) || isOnlyHinted;
-      if (has === had && !isOmitted) continue;
-      record.lostSince.copies += had - has;
-      record.lostSince.owners += isOmitted ? 1 : 0;
-      if (record.outcome !== 'ok') {
-        // A read may have returned the write although it was never acknowledged.
-        record.isLost ||= had > 0 && copiesOf(after, record) === 0;
-        continue;
-      }
-      // Extra or repaired copies replace the lost one, up to the number promised. The old owner of a filling
-      // slot does so only as the last copy: its acknowledgement alone does not count (invariant 10), and the
-      // transition replica may have been filled before the write arrived.
-      const required = Math.max(record.copies - (had - has), completeCopies(record), 1);
-      const copies = Math.min(record.promised, has, required);
-      const owners = Math.min(
-        record.okOwners,
-        Math.max(record.okOwners - (isOmitted ? 1 : 0), countOf(returnedBy, record)),
-      );
-      ledger.weaken(record, { copies, owners, lost: copies === 0 });
+      excuse(ledger, record, {
+        copiesBefore: copiesOf(before, record),
+        copiesAfter: copiesOf(after, record),
+        copiesWithoutDamagedSlots: withoutDamagedSlots(record),
+        copiesWithoutUnfilledSlots: withoutUnfilledSlots(record),
+        isOnOwner: owners.includes(pod),
+        isForgotten: forgotten.has(record.index),
+        owners: returnedBy.length,
+        ownersReturning: countOf(returnedBy, record),
+      });
     }
   }
 }
