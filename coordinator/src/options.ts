@@ -100,7 +100,7 @@ export const coordinatorOptions = {
     min: 1,
     max: 100_000,
     fallback: 2_000,
-    help: 'Limit on operations in flight; further ones get 429. A higher limit adds latency, not throughput.',
+    help: 'Limit on operations in flight; beyond it, the busiest caller or bucket gets 429. A higher limit adds latency, not throughput.',
   }),
   bytesMax: integer({
     min: MEBIBYTE,

@@ -6,13 +6,14 @@ import { encodeTopology } from '@circlet/shared/ring/topology.ts';
 import { expect, it, onTestFinished } from 'vitest';
 import { nodeReport } from '../testing/node-report.ts';
 import { KEY, OWNERS, QUORUM, TOPOLOGY } from '../testing/scripted-env.ts';
+import type { Client } from './service/port.ts';
 import { hostFakeNode, podOn } from '../testing/pod.ts';
 
 /**
  * Starts a coordinator limited to 10 requests and 1,000 bytes, whose owners respond to each read with
  * `reply`.
  */
-async function rig(reply: (id: number) => Message | undefined) {
+async function rig(reply: (id: number) => Message | undefined, requestsMax = 10) {
   const bus = new MemoryBus();
   const received: Message[] = [];
   const respondTo = (message: Message, monoMs: number): Message | undefined => {
@@ -33,7 +34,7 @@ async function rig(reply: (id: number) => Message | undefined) {
       },
     }),
   );
-  const pod = podOn(bus);
+  const pod = podOn(bus, requestsMax);
   onTestFinished(() => [pod, ...hosts].forEach((each) => each.stop()));
   await expect.poll(() => OWNERS.every((name) => pod.cluster.node(name).reachable)).toBe(true);
   const get = (flags: { readonly isForRegistry?: true } = {}) =>
@@ -53,9 +54,10 @@ it('a request beyond --requests-max is refused without waiting for the state mac
 
 it('atomic requests share --requests-max with other requests, and a refused write has no effect', async () => {
   const { pod, get } = await rig(() => undefined);
+  let keys = 0;
   const remove = () =>
     pod.atomic({
-      key: atomicKey(Buffer.from('b'), Buffer.from('k')),
+      key: atomicKey(Buffer.from('b'), Buffer.from(`k${keys++}`)),
       action: { kind: 'delete', condition: undefined, identity: undefined },
       atMs: 0,
       timeoutMs: 50,
@@ -64,11 +66,31 @@ it('atomic requests share --requests-max with other requests, and a refused writ
   const refused = [await get(), (await remove()).result];
   expect(refused).toMatchObject([OVERLOADED, { failure: { code: 'overloaded', outcome: 'none' } }]);
   await Promise.all(admitted);
-  expect(pod.admission.active).toBe(0);
+  expect(pod.admission.places.used).toBe(0);
   const counts = pod.metrics.filter(({ name }) => name === 'circlet.quorum.count');
   expect(counts).toContainEqual(
     expect.objectContaining({ value: 2, attributes: { 'circlet.quorum.outcome': 'overloaded' } }),
   );
+});
+
+it('a request that waits for its key gives up its place when its client has gone', async () => {
+  const { pod } = await rig(() => undefined, 1_000);
+  const get = (client?: Client) =>
+    pod.submit({ kind: 'get', key: KEY, quorum: QUORUM, atMs: 0, atLeast: undefined }, client);
+  for (let i = 0; i < 256; i++) void get();
+  const client = { caller: undefined, isDisconnected: false };
+  const responses: unknown[] = [];
+  void get(client).then((response) => responses.push(response));
+  await expect.poll(() => pod.admission.waiting).toBe(1);
+  client.isDisconnected = true;
+  await expect
+    .poll(() => {
+      void get();
+      return responses;
+    })
+    .toMatchObject([{ failure: { code: 'overloaded', isKeyBusy: true } }]);
+  const waits = pod.metrics.filter(({ name }) => name === 'circlet.request.wait.duration');
+  expect(waits.map(({ value }) => (value as { count: number }).count)).toEqual([0, 1]);
 });
 
 it('eight reads of the bucket registry are admitted beyond --requests-max, and no more', async () => {
@@ -85,7 +107,7 @@ it('unsent responses that fill the budget block a client’s large read, but not
   const { pod, get, received } = await rig((id) =>
     isLarge ? { kind: 'oversize', id, bytes: 100_000 } : undefined,
   );
-  pod.admission.responses.bytes = 1_000;
+  pod.admission.responses.used = 1_000;
   expect(await get()).toMatchObject(OVERLOADED);
   isLarge = false;
   void get({ isForRegistry: true });

@@ -8,10 +8,14 @@ import { trafficMetrics } from '@circlet/otel/metrics/traffic-metrics.ts';
 import { Host } from '@circlet/shared/host/host.ts';
 import type { Transport } from '@circlet/shared/host/ports.ts';
 import type { LogEvent } from '@circlet/shared/host/machine.ts';
+import type { FullKey } from '@circlet/shared/ring/key.ts';
 import type { TopologyDigest } from '@circlet/shared/ring/topology.ts';
 import { EventLog } from '@circlet/shared/diagnostics/event-log.ts';
 import { processReport, type ReportSources } from '@circlet/shared/adapters/process-report.ts';
 import { Admission, type AdmissionLimits } from './core/admission/admission.ts';
+import type { Waited } from './core/admission/waited.ts';
+import { INTERNAL_TENANT, tenantOf } from './core/admission/tenant.ts';
+import { WaitingClients } from './waiting-clients.ts';
 import { clusterView } from './service/cluster-view.ts';
 import type {
   TopologyChange,
@@ -57,6 +61,7 @@ import type {
 import type { WatchRequest, WatchResponse } from './core/watch/contract.ts';
 import type {
   AdminPort,
+  Client,
   ClusterView,
   CoordinatorPort,
   DiagnosticsPort,
@@ -92,6 +97,7 @@ export interface CoordinatorPodOptions
 
 interface PendingRequest {
   readonly id: number;
+  readonly client: Client | undefined;
   readonly isForRegistry: boolean;
   /** For an explained request: a report from the start of each of its operations. */
   readonly begun: OperationReport[] | undefined;
@@ -107,7 +113,9 @@ type KeyResponse = ClientResponse | AtomicResponse | LockResponse | TransactionR
 
 type OtherResponse = OperatorResponse | ListResponse | WatchResponse;
 
-function isOtherResponse(response: Exclude<CoordinatorResponse, OperationEvent>): response is OtherResponse {
+function isOtherResponse(
+  response: Exclude<CoordinatorResponse, OperationEvent | Waited>,
+): response is OtherResponse {
   return (
     response.kind === 'listed' ||
     response.kind === 'watchBatch' ||
@@ -141,6 +149,7 @@ export class CoordinatorPod implements CoordinatorPort, AdminPort, DiagnosticsPo
   private readonly pendingOthers = new Map<number, (response: OtherResponse) => void>();
   /** Undefined when tracing is off. */
   private readonly traces: RequestTraces | undefined;
+  private readonly waits: WaitingClients;
   private lastId = 0;
 
   constructor(options: CoordinatorPodOptions) {
@@ -152,6 +161,9 @@ export class CoordinatorPod implements CoordinatorPort, AdminPort, DiagnosticsPo
     this.name = options.name;
     this.events = options.events ?? new EventLog();
     this.admission = new Admission(options);
+    this.waits = new WaitingClients(this.admission, this.requestMetrics, (request) =>
+      this.deliver({ kind: 'clientGone', request }),
+    );
     const build = () => new Coordinator({ ...options, clusterKey, admission: this.admission });
     this.machine = build();
     this.cluster = clusterView(
@@ -213,19 +225,19 @@ export class CoordinatorPod implements CoordinatorPort, AdminPort, DiagnosticsPo
   /** The samples for the metrics port. */
   get metrics(): readonly MetricSample[] {
     const { clusterState } = this.machine;
-    const { active, smallBytes, largeBytes, responses } = this.admission;
+    const { places, smallBytes, transfers, responses } = this.admission;
     const members = clusterState.ring?.topology.members ?? [];
     return [
       ...this.requestMetrics.samples(),
-      { name: 'circlet.request.active', value: active },
+      { name: 'circlet.request.active', value: places.used },
       {
         name: 'circlet.request.memory',
-        value: smallBytes + largeBytes,
+        value: smallBytes + transfers.used,
         attributes: { 'circlet.held': 'values' },
       },
       {
         name: 'circlet.request.memory',
-        value: responses.bytes,
+        value: responses.used,
         attributes: { 'circlet.held': 'responses' },
       },
       ...members.flatMap(({ name }) => {
@@ -242,38 +254,53 @@ export class CoordinatorPod implements CoordinatorPort, AdminPort, DiagnosticsPo
     ];
   }
 
-  submit(request: Submission): Promise<ClientResponse> {
+  submit(request: Submission, client?: Client): Promise<ClientResponse> {
     const isForRegistry = request.isForRegistry === true;
     const id = ++this.lastId;
-    if (!this.admission.admit(id, isForRegistry))
+    if (!this.admit(id, request.key, client, isForRegistry))
       return Promise.resolve(this.refuse(failed(overloaded(request.kind === 'get' ? undefined : 'none'))));
     return new Promise((resolve) => {
-      const pending = this.track(id, failed, resolve, request.isExplained === true, isForRegistry);
+      const pending = this.track(id, client, failed, resolve, request.isExplained === true, isForRegistry);
       this.deliver({ kind: 'request', request: clientRequestOf(request, pending) });
     });
   }
 
-  atomic(request: Omit<AtomicRequest, 'id'>): Promise<AtomicResponse> {
+  atomic(request: Omit<AtomicRequest, 'id'>, client?: Client): Promise<AtomicResponse> {
     const { key, action, atMs, timeoutMs, isExplained = false } = request;
     const id = ++this.lastId;
-    if (!this.admission.admit(id, false))
+    if (!this.admit(id, key, client, false))
       return Promise.resolve(
         this.refuse(atomicFailed(overloaded(action.kind === 'get' ? undefined : 'none'))),
       );
     return new Promise((resolve) => {
-      const { isTraced, traceBuffer } = this.track(id, atomicFailed, resolve, isExplained, false);
+      const { isTraced, traceBuffer } = this.track(id, client, atomicFailed, resolve, isExplained, false);
       this.deliver({
         kind: 'atomic',
-        request: { id, key, action, atMs, timeoutMs, isExplained, isTraced, traceBuffer },
+        request: {
+          id,
+          caller: client?.caller,
+          key,
+          action,
+          atMs,
+          timeoutMs,
+          isExplained,
+          isTraced,
+          traceBuffer,
+        },
       });
     });
   }
 
-  lock({ key, action, atMs }: Omit<LockRequest, 'id'>): LockCall {
+  lock({ key, action, atMs }: Omit<LockRequest, 'id'>, client?: Client): LockCall {
     const id = ++this.lastId;
     const response = new Promise<LockResponse>((resolve) => {
-      const { isTraced, traceBuffer } = this.track(id, lockFailed, resolve, false, false);
-      this.deliver({ kind: 'lock', request: { id, key, action, atMs, isTraced, traceBuffer } });
+      // A release must go through even if its client does not wait for the response.
+      const waiting = action.kind === 'acquire' ? client : undefined;
+      const { isTraced, traceBuffer } = this.track(id, waiting, lockFailed, resolve, false, false);
+      this.deliver({
+        kind: 'lock',
+        request: { id, caller: client?.caller, key, action, atMs, isTraced, traceBuffer },
+      });
     });
     return {
       response,
@@ -281,25 +308,27 @@ export class CoordinatorPod implements CoordinatorPort, AdminPort, DiagnosticsPo
     };
   }
 
-  transaction(request: Omit<TransactionRequest, 'id'>): Promise<TransactionResponse> {
-    return this.submitSeveral<TransactionResponse>({
-      kind: 'transaction',
-      request: { ...request, id: ++this.lastId },
-    });
+  transaction(request: Omit<TransactionRequest, 'id'>, client?: Client): Promise<TransactionResponse> {
+    return this.submitSeveral<TransactionResponse>(
+      { kind: 'transaction', request: { ...request, id: ++this.lastId } },
+      client,
+    );
   }
 
-  snapshot(request: Omit<SnapshotRequest, 'id'>): Promise<SnapshotResponse> {
-    return this.submitSeveral<SnapshotResponse>({
-      kind: 'snapshot',
-      request: { ...request, id: ++this.lastId },
-    });
+  snapshot(request: Omit<SnapshotRequest, 'id'>, client?: Client): Promise<SnapshotResponse> {
+    return this.submitSeveral<SnapshotResponse>(
+      { kind: 'snapshot', request: { ...request, id: ++this.lastId } },
+      client,
+    );
   }
 
-  list(request: Omit<ListRequest, 'id'>): Promise<ListResponse | NoResponse> {
+  list(request: Omit<ListRequest, 'id'>, client?: Client): Promise<ListResponse | NoResponse> {
     const id = ++this.lastId;
+    const traceBuffer = this.traces && requestTraceBuffer.getStore();
+    this.waits.add(id, client, traceBuffer);
     return this.submitOther<ListResponse | NoResponse>({
       kind: 'list',
-      request: { ...request, id, traceBuffer: this.traces && requestTraceBuffer.getStore() },
+      request: { ...request, id, caller: client?.caller, traceBuffer },
     });
   }
 
@@ -365,9 +394,16 @@ export class CoordinatorPod implements CoordinatorPort, AdminPort, DiagnosticsPo
     this.traces?.discarded();
   }
 
+  /** Refuses early, so that a flood's excess does not pass through the machine's inbox. */
+  private admit(id: number, key: FullKey, client: Client | undefined, isForRegistry: boolean): boolean {
+    const tenant = isForRegistry ? INTERNAL_TENANT : tenantOf(client?.caller, key);
+    return this.admission.admit(id, { tenant, places: 1, isForRegistry }) !== undefined;
+  }
+
   /** The machine admits a request for several keys itself, because it counts as several. */
   private async submitSeveral<R extends TransactionResponse | SnapshotResponse>(
     event: Extract<ApiEvent, { readonly kind: 'transaction' | 'snapshot' }>,
+    client: Client | undefined,
   ): Promise<R> {
     const { kind, request } = event;
     const span = this.traces && requestSpan.getStore();
@@ -380,12 +416,13 @@ export class CoordinatorPod implements CoordinatorPort, AdminPort, DiagnosticsPo
     const response = await new Promise<TransactionResponse | SnapshotResponse>((resolve) => {
       const { isTraced, traceBuffer } = this.track(
         request.id,
+        client,
         fail,
         resolve,
         request.isExplained === true,
         false,
       );
-      Object.assign(request, { isTraced, traceBuffer, trace: span && traceOf(span) });
+      Object.assign(request, { caller: client?.caller, isTraced, traceBuffer, trace: span && traceOf(span) });
       this.deliver(event);
     });
     if (span !== undefined) addAttempts(span, response.attempts, beganMs);
@@ -395,6 +432,7 @@ export class CoordinatorPod implements CoordinatorPort, AdminPort, DiagnosticsPo
   /** Registers a request for a key. The machine responds to each kind in kind, which makes the cast safe. */
   private track<R extends KeyResponse>(
     id: number,
+    client: Client | undefined,
     fail: (failure: Failure) => R,
     resolve: (response: R) => void,
     isExplained: boolean,
@@ -405,6 +443,7 @@ export class CoordinatorPod implements CoordinatorPort, AdminPort, DiagnosticsPo
     if (isSampled) this.traces?.follow(id, serverSpan);
     const pending: PendingRequest = {
       id,
+      client,
       isForRegistry,
       begun: isExplained ? [] : undefined,
       fail,
@@ -413,6 +452,7 @@ export class CoordinatorPod implements CoordinatorPort, AdminPort, DiagnosticsPo
       traceBuffer: isSampled ? undefined : this.traces && requestTraceBuffer.getStore(),
     };
     this.pending.set(pending);
+    this.waits.add(id, client, this.traces && requestTraceBuffer.getStore());
     return pending;
   }
 
@@ -465,11 +505,13 @@ export class CoordinatorPod implements CoordinatorPort, AdminPort, DiagnosticsPo
   }
 
   private settle(id: number, response: CoordinatorResponse): void {
+    if (response.kind === 'waited') return this.waits.onWaited(id, response);
     if (response.kind === 'operationEvent') {
       if (response.type === 'begun') this.pending.get(id)?.begun?.push(response.report);
       this.traces?.onEvent(id, response);
       return;
     }
+    this.waits.forget(id);
     if (isOtherResponse(response)) {
       this.pendingOthers.get(id)?.(response);
       this.pendingOthers.delete(id);
@@ -490,17 +532,34 @@ export class CoordinatorPod implements CoordinatorPort, AdminPort, DiagnosticsPo
 }
 
 /** Lists the fields, because a spread is slower and would give the machine requests of many shapes. */
-function clientRequestOf(request: Submission, { id, isTraced, traceBuffer }: PendingRequest): ClientRequest {
+function clientRequestOf(
+  request: Submission,
+  { id, client, isTraced, traceBuffer }: PendingRequest,
+): ClientRequest {
+  const caller = client?.caller;
   const { key, quorum, isExplained = false, isForRegistry = false } = request;
   if (request.kind === 'get') {
     const { kind, atMs, atLeast } = request;
-    return { kind, id, key, quorum, isExplained, isTraced, traceBuffer, isForRegistry, atMs, atLeast };
+    return {
+      kind,
+      id,
+      caller,
+      key,
+      quorum,
+      isExplained,
+      isTraced,
+      traceBuffer,
+      isForRegistry,
+      atMs,
+      atLeast,
+    };
   }
   if (request.kind === 'touch') {
     const { kind, atMs, expiresAtMs, isLww } = request;
     return {
       kind,
       id,
+      caller,
       key,
       quorum,
       isExplained,
@@ -516,6 +575,7 @@ function clientRequestOf(request: Submission, { id, isTraced, traceBuffer }: Pen
   return {
     kind,
     id,
+    caller,
     key,
     quorum,
     isExplained,

@@ -101,7 +101,7 @@ export class MemoryPort implements CoordinatorPort {
       request.kind === 'get'
         ? this.read(request.key, request, isFromClient ? this.failures.shift() : undefined)
         : await new Promise<ClientResponse | Failed>((resolve) => {
-            this.scheduler.start(flowOf(this.env, { ...request, id: 0 }), resolve);
+            this.scheduler.start(flowOf(this.env, { ...request, id: 0 }, this.env.nowMs()), resolve);
             this.scheduler.run();
           });
     return result instanceof Failed ? { kind: 'failed', failure: result.failure } : result;

@@ -26,7 +26,7 @@ export function hostFakeNode(bus: MemoryBus, name: string, machine: FakeNode): H
   });
 }
 
-export function podOn(bus: MemoryBus): CoordinatorPod {
+export function podOn(bus: MemoryBus, requestsMax = 10): CoordinatorPod {
   return new CoordinatorPod({
     name: 'p',
     cluster: 'test',
@@ -34,7 +34,7 @@ export function podOn(bus: MemoryBus): CoordinatorPod {
     version: '0.0.0',
     transport: bus.connect('test', 'coordinator', 'p'),
     log: () => undefined,
-    requestsMax: 10,
+    requestsMax,
     bytesMax: 1_000,
     siblingsMax: 10,
   });

@@ -270,6 +270,7 @@ export function kindsOf(any: Ingredients): Kinds {
       id,
       sentMs: any.number,
       capabilities: orAbsent(any.number),
+      quietest: orAbsent(any.number),
     }),
     heartbeatAck: fc.record({
       kind: fc.constant('heartbeatAck'),
@@ -345,6 +346,8 @@ export function kindsOf(any: Ingredients): Kinds {
       backupAttempts: orAbsent(
         fc.record({ tornMs: any.number, hasFailed: fc.boolean(), runningMs: any.number }),
       ),
+      quietest: orAbsent(any.number),
+      syncMs: orAbsent(any.number),
     }),
     swim: fc.record({
       kind: fc.constant('swim'),

@@ -154,6 +154,7 @@ export class StoragePod {
         version,
         volume,
         hostJobs: this.slices,
+        syncMs: () => (engine.isDiskSlow === true ? this.host.syncMs : 0),
         freeBytes: () => engine.availableBytes(),
         farServerZone: () => (transport.isServerFar === true ? transport.serverZone : undefined),
         events: eventLog,

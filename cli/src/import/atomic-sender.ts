@@ -21,7 +21,7 @@ export const LOCKED = 'locked';
 /** How often `--replace` reads a key that others create and delete meanwhile, before it backs off. */
 const ROUNDS_MAX = 4;
 
-/** Atomic keys have no batch route. With the default of eight batches, this makes 64 requests at a time. */
+/** Coordinators up to 0.4.0 take no atomic keys in a batch. With the default of eight batches, this makes 64 requests at a time. */
 const REQUESTS_PER_BATCH = 8;
 
 type Options = Pick<SenderOptions, 'bucket' | 'mode' | 'target'>;

@@ -91,7 +91,7 @@ function isRetryable(result: BatchResult | undefined): result is CircletError {
   return result instanceof CircletError && result.retryable;
 }
 
-/** Atomic keys have no batch route. */
+/** Coordinators up to 0.4.0 take no atomic keys in a batch. */
 const ATOMIC_REQUESTS_MAX = 32;
 
 /**

@@ -65,7 +65,7 @@ export type WriteKind =
   | { readonly kind: 'plain' }
   /** A plain put whose value takes over the key's expiry. */
   | { readonly kind: 'keepTtl' }
-  | { readonly kind: 'conditional'; readonly condition: Condition }
+  | { readonly kind: 'conditional'; readonly condition: Condition; readonly mayReplace: () => boolean }
   /** A delete without a context. */
   | { readonly kind: 'blindDelete'; readonly condition: Condition | undefined }
   /** A put that replaces whatever a read finds. Its write id is never keyed (rule 43). */
@@ -73,7 +73,7 @@ export type WriteKind =
   /** A write that must get the latest timestamp. It replaces only what its context covers. */
   | { readonly kind: 'lww'; readonly condition: Condition | undefined }
   /** An `lww` put without a context, which also removes the values that it beats (rule 42). */
-  | { readonly kind: 'lwwOverwrite'; readonly isRequested: boolean };
+  | { readonly kind: 'lwwOverwrite'; readonly mayReplace: () => boolean };
 
 export type WriteOfKind<Kind extends WriteKind['kind']> = Extract<WriteKind, { readonly kind: Kind }>;
 
@@ -160,6 +160,8 @@ export type Failure =
       readonly retryAfterMs: number;
       /** Transactions held an atomic key until the request's time was up. */
       readonly isContended?: true;
+      /** It has waited behind other requests for its key. */
+      readonly isKeyBusy?: true;
     }
   | { readonly code: 'internal'; readonly outcome: Outcome | undefined };
 
@@ -167,6 +169,6 @@ export function contended(outcome: 'none' | undefined): Failure {
   return { code: 'overloaded', outcome, retryAfterMs: 100, isContended: true };
 }
 
-export function overloaded(outcome: Outcome | undefined): Failure {
-  return { code: 'overloaded', outcome, retryAfterMs: 1_000 };
+export function overloaded(outcome: Outcome | undefined, isKeyBusy = false): Failure {
+  return { code: 'overloaded', outcome, retryAfterMs: 1_000, ...(isKeyBusy && { isKeyBusy }) };
 }

@@ -199,7 +199,9 @@ const put: Omit<WriteRequest, 'id'> = {
   keepsTtl: undefined,
   returnValue: false,
 };
-const conditional = (condition: Condition) => ({ writeKind: { kind: 'conditional' as const, condition } });
+const conditional = (condition: Condition) => ({
+  writeKind: { kind: 'conditional' as const, condition, mayReplace: () => true },
+});
 const remove = {
   ...put,
   writeKind: { kind: 'blindDelete' as const, condition: undefined },
@@ -1068,7 +1070,8 @@ describe('watches', () => {
     ['an ordinary key', KEY, { kind: 'read' }],
     ['an atomic key', atomicKey(KEY, KEY), { kind: 'absent', revision: undefined }],
   ])('a watch reads %s although the limit on requests is reached', (_, key, result) => {
-    const rig = Rig.up({ requestsMax: 0 });
+    const rig = Rig.up({ requestsMax: 1 });
+    rig.request(get);
     rig.handle({ kind: 'watch', request: { stream: 1, key, isPrefix: false, cursor: undefined, atMs: 0 } });
     for (const name of ['a', 'b', 'c']) {
       const { id } = rig.lastTo(name, 'changes');

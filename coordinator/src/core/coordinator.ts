@@ -115,7 +115,14 @@ export type LockEvent =
   | { readonly kind: 'lock'; readonly request: LockRequest }
   | ({ readonly kind: 'lockCancel' } & LockCancellation);
 
+/** The client of a request has disconnected. The request still gets a response. */
+export interface ClientGoneEvent {
+  readonly kind: 'clientGone';
+  readonly request: number;
+}
+
 export type ApiEvent =
+  | ClientGoneEvent
   | LockEvent
   | StreamEvent
   | RequestEvent
@@ -173,7 +180,13 @@ export class Coordinator implements Machine<CoordinatorEvent, CoordinatorEffect>
     const { cluster, clusterKey, siblingsMax, zone } = options;
     this.clusterState = new ClusterState(this.cycle, cluster, clusterKey, options.smallBytesMax, zone);
     this.operations = new Operations(this.cycle, this.clusterState, clusterKey, siblingsMax);
-    this.requests = new ActiveRequests(this.cycle, this.clusterState, this.operations, options);
+    this.requests = new ActiveRequests(
+      this.cycle,
+      this.scheduler,
+      this.clusterState,
+      this.operations,
+      options,
+    );
     const { cycle, scheduler, clusterState, operations, requests } = this;
     const atomicKeys = new AtomicKeys(cycle, scheduler, operations, requests);
     this.executor = new RequestExecutor(cycle, scheduler, clusterState, operations, requests);
@@ -182,7 +195,7 @@ export class Coordinator implements Machine<CoordinatorEvent, CoordinatorEffect>
     this.changes = new TopologyChanges(this.cycle, this.clusterState);
     this.forwarder = new NodeForwarder(this.cycle, this.clusterState);
     this.usageForwarder = new NodeForwarder(this.cycle, this.clusterState, USAGE_LIMITS);
-    this.listings = new Listings(this.cycle, this.clusterState, this.operations);
+    this.listings = new Listings(cycle, scheduler, operations, requests);
     // A node that is not ready has the most to tell.
     const reachable = {
       get ring() {
@@ -219,6 +232,9 @@ export class Coordinator implements Machine<CoordinatorEvent, CoordinatorEffect>
         break;
       case 'lock':
         this.locks.begin(event.request);
+        break;
+      case 'clientGone':
+        this.requests.dispatcher.cancel(event.request);
         break;
       case 'lockCancel':
         this.locks.cancel(event);
@@ -298,8 +314,8 @@ export class Coordinator implements Machine<CoordinatorEvent, CoordinatorEffect>
       case 'stop':
         break;
     }
-    this.listings.advance();
-    this.scheduler.run();
+    do this.scheduler.run();
+    while (this.requests.dispatcher.advance());
     return this.cycle.effects;
   }
 
@@ -442,9 +458,11 @@ export class Coordinator implements Machine<CoordinatorEvent, CoordinatorEffect>
   private tick(): void {
     this.cycle.wake(HEARTBEAT_RETRY_MS, { kind: 'heartbeat' });
     this.operations.dropExpiredRequests();
+    this.requests.dispatcher.tick();
+    this.clusterState.quietest = this.requests.dispatcher.activity.quietest;
     if (this.clusterState.isConnected) this.clusterState.sendHeartbeats();
-    this.operations.checkPendingWrites();
-    this.listings.tick();
+    this.operations.checkPending();
+    this.transactions.tick();
     this.watches.tick();
     this.locks.tick();
     this.intentSweep.advance();

@@ -2,6 +2,7 @@ import type { Context } from '@circlet/shared/causality/context.ts';
 import type { Sibling, WriteId } from '@circlet/shared/causality/key-state.ts';
 import type { OperationReport, OperationEvent } from './rpc/report.ts';
 import type { TopologyChangeResponse, NodeResponse } from './admin/operator-requests.ts';
+import type { Waited } from './admission/waited.ts';
 import type { AtomicResponse } from './atomic/contract.ts';
 import type { ListResponse } from './list/page.ts';
 import type { LockResponse } from './locks/contract.ts';
@@ -19,7 +20,8 @@ export type CoordinatorResponse =
   | ListResponse
   | WatchResponse
   | OperatorResponse
-  | OperationEvent;
+  | OperationEvent
+  | Waited;
 
 export type OperatorResponse = TopologyChangeResponse | NodeResponse;
 

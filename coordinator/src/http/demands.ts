@@ -1,4 +1,4 @@
-import { SMALL_BYTES_MAX } from '@circlet/shared/protocol/limits.ts';
+import { TWO_VISITS, weightOfBytes } from '../core/admission/costs.ts';
 import { type Problem, Refused, statusOf } from '../service/problems.ts';
 import type { Demand, KeyKind, RecentLoad } from '../telemetry/recent-load.ts';
 import { isJsonObject } from './parse/json-body.ts';
@@ -6,20 +6,7 @@ import { bucketOf, keyInPath, keyOfText } from './parse/key-path.ts';
 import { type AnyRoute, ROUTES } from './routes.ts';
 import { bucketNamedBy, type Served } from './served.ts';
 
-// What requests weigh in the load that operators see. A wait adds nothing, because only the request counts.
-
-/** A lock has a key and a queue, and a transaction or snapshot visits each of its keys twice. */
-export const TWO_VISITS = 2;
-
-/** What a value adds to the weight of its operation. */
-export function weightOfBytes(bytes: number): number {
-  return Math.floor(bytes / SMALL_BYTES_MAX);
-}
-
-/** An owner replies with up to a hundred keys at a time. */
-export function weightOfListing(keys: number): number {
-  return Math.max(1, Math.ceil(keys / 100));
-}
+// The load that operators see. A wait adds nothing to it, because only the request counts.
 
 /** Takes an operation of a batch before it is validated, so that a refused batch counts for its buckets. */
 export function demandOfOperation(operation: unknown): Demand {

@@ -170,7 +170,7 @@ export function mount<Id extends string>({
     request.release();
     // Only a read can be rejected after its handler has run, because it changed nothing.
     const isRead = request.method === 'GET' || route?.id === 'snapshot';
-    if (isRead && 'body' in result && unsent.isOverBudget(result, outgoing))
+    if (isRead && 'body' in result && unsent.isOverBudget(result, request, outgoing))
       result = { problem: NO_ROOM_FOR_RESPONSE, headers: {} };
     if ('problem' in result && route?.isPreview !== true)
       result = {
@@ -197,7 +197,7 @@ export function mount<Id extends string>({
     if (isTraced !== undefined) traced[TRACED_HEADER] = `${isTraced}`;
     const headers = cors?.addHeaders(request, traced) ?? traced;
     if (draining()) headers['Connection'] = 'close';
-    const { body } = unsent.hold(reply, outgoing);
+    const { body } = unsent.hold(reply, request, outgoing);
     countBodyBytes(Number(request.header('content-length') ?? 0) + lengthOf(body));
     return { status: reply.status, headers, body };
   };

@@ -52,15 +52,15 @@ describe('responses that a client does not read', () => {
     await put('s');
     const port = await listen();
     const stalled = neverReading(port, head('GET /v1/kv/b/k').repeat(3));
-    await expect.poll(() => responses.bytes).toBeGreaterThan(7_500_000);
+    await expect.poll(() => responses.used).toBeGreaterThan(7_500_000);
     const refused = await exchange(port, head('GET /v1/kv/b/k'));
     expect(refused.status).toBe(429);
     expect(refused.headers['retry-after']).toBe('1');
     expect((await exchange(port, head('GET /v1/kv/b/s'))).status).toBe(200);
     stalled.destroy();
-    await expect.poll(() => responses.bytes).toBe(0);
+    await expect.poll(() => responses.used).toBe(0);
     expect((await exchange(port, head('GET /v1/kv/b/k'))).status).toBe(300);
-    await expect.poll(() => responses.bytes).toBe(0);
+    await expect.poll(() => responses.used).toBe(0);
   });
 
   it.each(['before', 'after'])(
@@ -70,12 +70,12 @@ describe('responses that a client does not read', () => {
       await put('k'.repeat(15), LARGE);
       const port = await listen();
       neverReading(port, head('GET /v1/kv/b/k').repeat(3));
-      await expect.poll(() => responses.bytes).toBeGreaterThan(7_500_000);
+      await expect.poll(() => responses.used).toBeGreaterThan(7_500_000);
       const clock = vi.spyOn(performance, 'now').mockReturnValue(performance.now() + 2_001);
       onTestFinished(() => clock.mockRestore());
       if (when === 'before') store.failures.push(overloaded(undefined));
       expect((await exchange(port, head('GET /v1/kv/b/k'))).status).toBe(300);
-      await expect.poll(() => responses.bytes).toBe(0);
+      await expect.poll(() => responses.used).toBe(0);
     },
   );
 
@@ -83,9 +83,9 @@ describe('responses that a client does not read', () => {
     const { responses, put, listen } = rig();
     await put('k', 'x'.repeat(16_000));
     const stalled = neverReading(await listen(), head('GET /v1/kv/b/k').repeat(1_000));
-    await expect.poll(() => responses.bytes).toBeGreaterThan(MIB);
+    await expect.poll(() => responses.used).toBeGreaterThan(MIB);
     stalled.destroy();
-    await expect.poll(() => responses.bytes).toBe(0);
+    await expect.poll(() => responses.used).toBe(0);
   });
 });
 
@@ -145,7 +145,7 @@ describe('a batch under overload', () => {
     const response = await batch([get('a'), { ...get('a'), op: 'delete' }, get('b')]);
     expect(await statusesOf(response)).toEqual([200, 204, 200]);
     expect(response.headers.get('retry-after')).toBeNull();
-    expect(responses.bytes).toBe(0);
+    expect(responses.used).toBe(0);
   });
 
   it('a batch fails its remaining gets, with Retry-After, once a get is rejected alone', async () => {
@@ -159,7 +159,7 @@ describe('a batch under overload', () => {
 
   it('a large batch is rejected whole when the budget is full, and a small one still runs', async () => {
     const { port, responses, batch } = rig(MIB);
-    responses.bytes = MIB;
+    responses.used = MIB;
     const refused = await batch(Array.from({ length: 100 }, () => get('a')));
     expect(await problemOfResponse(refused)).toMatchObject({ status: 429, outcome: 'none' });
     expect(port.submitted).toEqual([]);
@@ -168,7 +168,7 @@ describe('a batch under overload', () => {
 
   it('a batch is rejected by its Content-Length, before its body is read', async () => {
     const { responses, listen } = rig(MIB);
-    responses.bytes = MIB;
+    responses.used = MIB;
     expect((await exchange(await listen(), head('POST /v1/batch', 10_000))).status).toBe(429);
   });
 
@@ -177,7 +177,7 @@ describe('a batch under overload', () => {
     await put('a', LARGE);
     const gets = [get('a'), get('a'), get('a')];
     expect(await statusesOf(await batch(gets))).toEqual([200, 200, 200]);
-    responses.bytes = 1;
+    responses.used = 1;
     expect(await statusesOf(await batch(gets))).toEqual([200, 200, 429]);
   });
 });
@@ -199,7 +199,7 @@ describe('a listing with values under overload', () => {
     port.submit = submit;
     const rest = JSON.parse(await (await app.request(`/v1/kv/b?values=1&cursor=${first.cursor}`)).text());
     expect(rest).toMatchObject({ objects: [{ key: 'b' }, { key: 'c' }], cursor: null });
-    expect(responses.bytes).toBe(0);
+    expect(responses.used).toBe(0);
   });
 
   it('after a page was cut short, only four pages with values are filled at once', async () => {

@@ -1,6 +1,7 @@
 import { VALUE_BYTES_MAX } from '@circlet/shared/protocol/limits.ts';
 import { ANONYMOUS, type Principal } from '../auth/principal.ts';
-import type { BudgetShare } from '../core/admission/byte-budget.ts';
+import type { BudgetShare } from '../core/admission/budget.ts';
+import type { Tenant } from '../core/admission/tenant.ts';
 import type { IncomingMessage, ServerResponse } from '../node/builtins.ts';
 import type { BodyOptions, BodyReader } from './parse/request-body.ts';
 import type { Problem } from '../service/problems.ts';
@@ -58,6 +59,12 @@ export class HttpRequest {
     return this.incoming.socket.remoteAddress;
   }
 
+  /** Who holds the request's bytes. Until its body is parsed, a request for several keys names no bucket. */
+  get tenant(): Tenant {
+    const bucket = this.demands?.[0]?.bucket ?? this.path.split('/', 4)[3] ?? '';
+    return { caller: this.caller ?? '', bucket };
+  }
+
   get scheme(): string {
     return 'encrypted' in this.incoming.socket ? 'https' : 'http';
   }
@@ -87,7 +94,7 @@ export class HttpRequest {
 
   /** Reads the body, or throws Refused if it exceeds `bytesMax` or the budget. */
   async body(bytesMax: number, options: BodyOptions): Promise<Uint8Array> {
-    this.share ??= this.bodyReader.share();
+    this.share ??= this.bodyReader.share(this.tenant);
     const body = await this.bodyReader.read(this.incoming, bytesMax, this.share, options);
     this.readBytes = body.length;
     return body;

@@ -6,6 +6,8 @@ import { testApp } from '../../testing/app.ts';
 import { operationRecord } from '../core/rpc/trace-buffer.ts';
 import { requestTraceBuffer } from '../telemetry/request-trace-buffer.ts';
 import { RequestMetrics } from '../telemetry/request-metrics.ts';
+import { Admission } from '../core/admission/admission.ts';
+import { WaitingClients } from '../waiting-clients.ts';
 import type { AppOptions } from './app.ts';
 
 beforeEach(() => void vi.useFakeTimers({ toFake: ['performance'] }));
@@ -110,6 +112,18 @@ it('a trace with too many operations keeps the failed ones, and says how many sp
   expect(spans).toHaveLength(1_001);
   expect(spans[0]?.error).toBe('quorum not met');
   expect(spans.at(-1)?.attributes['circlet.spans.omitted']).toBe(200);
+});
+
+it('a healthy sampled request shows how long it waited for its turn', async () => {
+  const { put, port, spans } = rig();
+  port.up = 3;
+  const waits = new WaitingClients(new Admission(), new RequestMetrics(), () => undefined);
+  port.hold = () => {
+    waits.add(1, undefined, requestTraceBuffer.getStore());
+    return Promise.resolve(waits.onWaited(1, { kind: 'waited', cause: 'key', sinceMs: 0, ms: 30 }));
+  };
+  await put('b', { traceparent: `00-${'1'.repeat(32)}-${'2'.repeat(16)}-01` });
+  expect(spans.map(({ name }) => name)).toEqual(['wait for key', 'PUT /v1/kv/{bucket}/{key}']);
 });
 
 it('the list of failures names 20 buckets for a code, and counts only the last 15 minutes', async () => {

@@ -62,8 +62,11 @@ export class ServerSpans {
     if (!isHealthy) span.attributes['circlet.trouble'] = failures.length > 0 ? 'failed' : 'slow';
     if (this.policy.namesBuckets) span.attributes['circlet.buckets'] = bucketsOf(served);
     setResult(span, served, failures);
-    // Besides listings, a sampled request's trace buffer has only the operations on bucket properties.
-    this.bufferedSpans.add(span, isHealthy ? operations.filter(({ does }) => does === 'list') : operations);
+    // The only reads and writes in a sampled request's trace buffer are those of bucket properties.
+    this.bufferedSpans.add(
+      span,
+      isHealthy ? operations.filter(({ does }) => does !== 'read' && does !== 'write') : operations,
+    );
     this.tracer.end(span);
     return this.tracer.mayHaveLost?.(performance.now()) !== true;
   }

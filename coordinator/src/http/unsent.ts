@@ -1,8 +1,9 @@
 import { SMALL_BYTES_MAX } from '@circlet/shared/protocol/limits.ts';
 import type { ServerResponse, Socket } from '../node/builtins.ts';
 import type { Admission } from '../core/admission/admission.ts';
-import { BudgetShare } from '../core/admission/byte-budget.ts';
+import { BudgetShare } from '../core/admission/budget.ts';
 import { isStream, type Reply } from './reply.ts';
+import type { HttpRequest } from './request.ts';
 
 /** A response that is still unsent after this long may have to make room for others. */
 const STALLED_MS = 2_000;
@@ -23,19 +24,19 @@ export class UnsentResponses {
   }
 
   /** Returns whether a finished response must be dropped, even after stalled clients have made room. */
-  isOverBudget({ body }: Reply, outgoing: ServerResponse): boolean {
-    if (this.admission.hasRoomForResponse || !isCounted(body, outgoing)) return false;
+  isOverBudget({ body }: Reply, request: HttpRequest, outgoing: ServerResponse): boolean {
+    if (!isCounted(body, outgoing) || this.admission.hasRoomForResponse(request.tenant)) return false;
     this.makeRoom();
-    return !this.admission.hasRoomForResponse;
+    return !this.admission.hasRoomForResponse(request.tenant);
   }
 
   /** Counts the reply against the budget until it is sent, and returns the reply to send. */
-  hold(reply: Reply, outgoing: ServerResponse): Reply {
+  hold(reply: Reply, request: HttpRequest, outgoing: ServerResponse): Reply {
     const { socket } = outgoing.req;
     if (!isCounted(reply.body, outgoing) || socket.destroyed) return reply;
     // Encode now: a socket would keep both the string and its encoding until they are written.
     const body = typeof reply.body === 'string' ? Buffer.from(reply.body) : reply.body;
-    const share = new BudgetShare(this.admission.responses);
+    const share = new BudgetShare(this.admission.responses, request.tenant);
     share.add(body.length);
     const shares = this.sharesOf(socket).add(share);
     this.held.set(share, { socket, sinceMs: performance.now() });
@@ -52,8 +53,8 @@ export class UnsentResponses {
    */
   makeRoom(): boolean {
     const { responses, isFull } = this.admission;
-    const before = responses.bytes;
-    let spareBytes = STALLED_SHARE * responses.bytesMax;
+    const before = responses.used;
+    let spareBytes = STALLED_SHARE * responses.max;
     if (isFull || before <= spareBytes) return false;
     const stalledSinceMs = performance.now() - STALLED_MS;
     for (const [{ bytes }, { socket, sinceMs }] of this.held) {
@@ -64,7 +65,7 @@ export class UnsentResponses {
         socket.destroy();
       }
     }
-    return responses.bytes < before;
+    return responses.used < before;
   }
 
   private release(share: BudgetShare): void {

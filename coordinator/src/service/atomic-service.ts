@@ -15,13 +15,14 @@ import type { OperationReport } from '../core/rpc/report.ts';
 import { atomicProblemOf } from './atomic-problems.ts';
 import { problemWithoutClock } from './clock-unknown.ts';
 import type { Expiry, Part } from './part.ts';
-import type { CoordinatorPort } from './port.ts';
+import type { Client, CoordinatorPort } from './port.ts';
 import { type Problem, reportsOfFailure } from './problems.ts';
 import { digest8, type Idempotency } from './write-id.ts';
 
 export interface AtomicTarget {
   /** The key in its stored form (`atomicKey`). */
   readonly key: FullKey;
+  readonly client: Client;
   readonly timeoutMs: number;
   /** If set, receives a report of each operation that the request needed (`explain=1`). */
   readonly reports?: OperationReport[] | undefined;
@@ -148,13 +149,13 @@ export class AtomicService {
 
   /** A rejection is a bug in the pod, and a write may already have been sent by then. */
   private async submit(
-    { key, timeoutMs, reports }: AtomicTarget,
+    { key, client, timeoutMs, reports }: AtomicTarget,
     action: AtomicAction,
     atMs: number,
   ): Promise<AtomicResponse> {
     try {
       const isExplained = reports !== undefined;
-      const response = await this.options.port.atomic({ key, action, atMs, timeoutMs, isExplained });
+      const response = await this.options.port.atomic({ key, action, atMs, timeoutMs, isExplained }, client);
       reports?.push(...(response.reports ?? []));
       return response;
     } catch (error) {

@@ -40,21 +40,28 @@ import type { WatchBatch, WatchRequest } from '../core/watch/contract.ts';
  */
 export interface CoordinatorPort {
   /** Runs a read or write. Resolves within the request's timeout; a rejection is a bug. */
-  submit(request: Submission): Promise<ClientResponse>;
+  submit(request: Submission, client?: Client): Promise<ClientResponse>;
   /** Runs an operation on an atomic key. Resolves within the request's timeout; a rejection is a bug. */
-  atomic(request: Omit<AtomicRequest, 'id'>): Promise<AtomicResponse>;
+  atomic(request: Omit<AtomicRequest, 'id'>, client?: Client): Promise<AtomicResponse>;
   /** Acquires, renews or releases a lock. */
-  lock(request: Omit<LockRequest, 'id'>): LockCall;
+  lock(request: Omit<LockRequest, 'id'>, client?: Client): LockCall;
   /** Like `atomic`, for several keys. */
-  transaction(request: Omit<TransactionRequest, 'id'>): Promise<TransactionResponse>;
-  snapshot(request: Omit<SnapshotRequest, 'id'>): Promise<SnapshotResponse>;
+  transaction(request: Omit<TransactionRequest, 'id'>, client?: Client): Promise<TransactionResponse>;
+  snapshot(request: Omit<SnapshotRequest, 'id'>, client?: Client): Promise<SnapshotResponse>;
   /** Lists keys in byte order. Always resolves. */
-  list(request: Omit<ListRequest, 'id'>): Promise<ListResponse | NoResponse>;
+  list(request: Omit<ListRequest, 'id'>, client?: Client): Promise<ListResponse | NoResponse>;
   /** Fetches a page of one node's counts by bucket. Always resolves. */
   usage(request: Omit<UsageRequest, 'id'>): Promise<UsageResponse>;
   /** Opens a stream of the changes to a key or prefix. The caller must close it. */
   watch(request: Omit<WatchRequest, 'stream'>): Watch;
   readonly cluster: ClusterView;
+}
+
+/** Who waits for a response. Admission is fair between callers, and a request gives up its wait once its client has gone. */
+export interface Client {
+  /** The name of its token. */
+  readonly caller: string | undefined;
+  readonly isDisconnected: boolean;
 }
 
 export interface LockCall {

@@ -168,8 +168,10 @@ function describeFailure(failure: Failure): Problem {
       // A 4xx guarantees that nothing was written, so a write that may have happened gets a 503.
       const status = failure.outcome === 'unknown' ? 503 : 429;
       const cause = failure.isContended
-        ? 'Transactions held the key until the timeout'
-        : 'The cluster is overloaded';
+        ? 'Transactions held the key until the timeout, or too many are waiting for it'
+        : failure.isKeyBusy
+          ? 'Too many requests are waiting for this key'
+          : 'The cluster is overloaded';
       const detail = `${cause}; wait for the time in Retry-After. ${adviceFor(failure.outcome)}`;
       return {
         code: 'overloaded',

@@ -1,6 +1,7 @@
 import type { Traffic } from '@circlet/api/traffic.ts';
 import type { MetricSample } from '@circlet/otel/metrics/instruments.ts';
 import { AMOUNTS, DURATIONS, Histogram } from '@circlet/shared/histogram.ts';
+import type { WaitCause } from '../core/admission/waited.ts';
 import type { AtomicResponse } from '../core/atomic/contract.ts';
 import type { LockResponse } from '../core/locks/contract.ts';
 import type { ClientResponse } from '../core/responses.ts';
@@ -50,10 +51,18 @@ export class RequestMetrics {
     internal: 0,
   };
   private readonly siblings = new Histogram(AMOUNTS);
+  private readonly waits: Record<WaitCause, Histogram> = {
+    nodes: new Histogram(DURATIONS),
+    key: new Histogram(DURATIONS),
+  };
 
   /** Records an HTTP response that was sent `seconds` after the request's headers arrived. */
   recordDuration(operation: OperationName, status: number, seconds: number): void {
     this.durations[operation][outcomeOfStatus(status)].add(seconds);
+  }
+
+  recordWait(cause: WaitCause, seconds: number): void {
+    this.waits[cause].add(seconds);
   }
 
   recordOutcome(response: KeyResponse): void {
@@ -85,6 +94,11 @@ export class RequestMetrics {
         name: 'circlet.quorum.count' as const,
         value,
         attributes: { 'circlet.quorum.outcome': outcome },
+      })),
+      ...Object.entries(this.waits).map(([cause, histogram]) => ({
+        name: 'circlet.request.wait.duration' as const,
+        value: histogram,
+        attributes: { 'circlet.wait.cause': cause },
       })),
       { name: 'circlet.sibling.count', value: this.siblings },
       ...this.watches.samples(),

@@ -66,8 +66,17 @@ export const INSTRUMENTS = {
   'circlet.request.active': {
     kind: 'gauge',
     unit: '{request}',
-    description: 'Requests that are waiting for replicas.',
-    worry: 'It stays near `--requests-max`, beyond which requests get 429.',
+    description: 'Requests that are waiting for their turn or for replicas.',
+    worry: 'It stays near `--requests-max`, beyond which the busiest caller or bucket gets 429.',
+    of: 'coordinators',
+  },
+  'circlet.request.wait.duration': {
+    kind: 'histogram',
+    unit: 's',
+    description: 'How long requests waited for their turn, at busy nodes or at a busy key.',
+    attributes: { 'circlet.wait.cause': ['nodes', 'key'] },
+    worry:
+      'Waits for `nodes` go on for minutes: the cluster is too small for its load. `circlet status` names the busiest.',
     of: 'coordinators',
   },
   'circlet.request.memory': {

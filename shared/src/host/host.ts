@@ -147,6 +147,11 @@ export class Host<Event, Timer, Answer> {
     return this.identity.boot;
   }
 
+  /** How long a small commit group usually takes if its sync runs in the background. */
+  get syncMs(): number {
+    return this.inbox.groupLimit.usualSyncMs;
+  }
+
   /** Queues an event for the next commit group. */
   deliver(event: Event | HostEvent<Timer>): void {
     if (this.stopped) return;

@@ -168,7 +168,7 @@ describe('the wire protocol', () => {
       topologyLayout,
     ];
     expect(sha256(...layouts), WHAT_TO_DO).toBe(
-      '20cecd64c66d1631fa4e59cdb27216989e1b170f35693c9a20be9287a4739d6b',
+      '92076891c03a94ccef3e0271a6fb52b4edd5158fe236dac086b787c612cf71b2',
     );
   });
 

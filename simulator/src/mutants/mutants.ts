@@ -5,6 +5,7 @@ import { DISK_MUTANTS } from './disk-mutants.ts';
 import { EARLY_DOT_MUTANTS } from './early-dot-mutants.ts';
 import { EXPIRY_MUTANTS } from './expiry-mutants.ts';
 import { GUARD_MUTANTS } from './guard-mutants.ts';
+import { ADMISSION_MUTANTS } from './admission-mutants.ts';
 import { LATENCY_MUTANTS } from './latency-mutants.ts';
 import { REPLACE_MUTANTS } from './replace-mutants.ts';
 import { REMOVAL_MUTANTS } from './removal-mutants.ts';
@@ -1838,6 +1839,7 @@ export const MUTANTS: readonly Mutant[] = [
   ...DISK_MUTANTS,
   ...EXPIRY_MUTANTS,
   ...LATENCY_MUTANTS,
+  ...ADMISSION_MUTANTS,
   ...EARLY_DOT_MUTANTS,
   ...REPLACE_MUTANTS,
   ...SILENCE_MUTANTS,

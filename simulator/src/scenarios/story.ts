@@ -31,6 +31,8 @@ import type { WorldOptions } from '../world/world-options.ts';
 /** The options of a client request. The quorum defaults are those of the HTTP layer. */
 export interface RequestOptions extends Partial<Omit<Quorum, 'withoutOwners' | 'levels'>> {
   readonly key?: FullKey;
+  /** The name of the client's token. */
+  readonly caller?: string | undefined;
   readonly context?: Context;
   readonly condition?: Condition;
   readonly returnValue?: boolean;
@@ -123,11 +125,11 @@ export class Story {
   }
 
   get(via: string, options: RequestOptions = {}): ClientCall {
-    const { key = this.key, context, onResponse } = options;
+    const { key = this.key, caller, context, onResponse } = options;
     const quorum = this.quorum(via, options);
     return this.world.submit(
       via,
-      { kind: 'get', key, quorum, atMs: this.wallMs, atLeast: context },
+      { kind: 'get', caller, key, quorum, atMs: this.wallMs, atLeast: context },
       onResponse,
     );
   }
@@ -310,12 +312,23 @@ export class Story {
       replace: undefined,
       keepsTtl,
       isLww,
-      mayOverwrite: isLww,
+      mayOverwrite: () => isLww,
     });
     const kept = keepsTtl ? { endlessTtl: write.packedTtl, endlessId: undefined } : undefined;
     return this.world.submit(
       via,
-      { kind: 'write', key, quorum, writeKind, write, context, isLww, keepsTtl: kept, returnValue },
+      {
+        kind: 'write',
+        caller: options.caller,
+        key,
+        quorum,
+        writeKind,
+        write,
+        context,
+        isLww,
+        keepsTtl: kept,
+        returnValue,
+      },
       (call) => {
         ticket?.complete(call.response as ClientResponse);
         options.onResponse?.(call);

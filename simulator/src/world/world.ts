@@ -252,6 +252,7 @@ export class World {
   }
 
   private onResponse(id: number, response: CoordinatorResponse): void {
+    if (response.kind === 'waited') return;
     if (response.kind === 'watchBatch' || response.kind === 'watchEnded') {
       const onResponse = must(this.pulls.get(id), 'a pull gets one response');
       this.pulls.delete(id);

@@ -65,6 +65,8 @@ export interface NodeOptions
   readonly freeBytes?: () => number | undefined;
   /** Returns the zone of the node's NATS server, if that is another than the node's. */
   readonly farServerZone?: () => string | undefined;
+  /** Returns how long a small commit usually takes, by the host's measurement. */
+  readonly syncMs?: () => number;
   readonly events?: EventLog;
   /** Begins the node's part of a bug report, which returns as the event `reported`. */
   readonly beginReport?: (to: Address, id: number) => void;

@@ -27,7 +27,7 @@ const pruning = (isUrgent: boolean): Job => ({
   rows: 'in order',
   isWriting: true,
   isDue: ({ readiness, pruner }) => readiness.ready && pruner.isRunning && pruner.isUrgent === isUrgent,
-  run: ({ pruner, replicas }, _step, size) => {
+  run: ({ pruner, replicas }, _cycle, size) => {
     const before = replicas.mutations;
     const work = pruner.runSlice(size, (at, value) => replicas.pruneIfDue(at, value));
     return work && { ...work, rowsWritten: replicas.mutations - before };
@@ -36,7 +36,7 @@ const pruning = (isUrgent: boolean): Job => ({
 
 const onHost = (name: HostJobName): Omit<Job, 'rows'> => ({
   isDue: (node) => node.options.hostJobs?.isWaiting(name) === true,
-  run: (node, _step, size) => {
+  run: (node, _cycle, size) => {
     node.options.hostJobs?.grant(name, size);
     return { rows: size.rows, bytes: 0 };
   },
@@ -107,7 +107,7 @@ export const JOBS: Readonly<Record<JobName, Job>> = {
   key_count: {
     rows: 'in order',
     isDue: (node) => node.readiness.ready && node.usage?.recounted !== undefined,
-    run: (node, _step, size) => node.usage?.countNext(size),
+    run: (node, _cycle, size) => node.usage?.countNext(size),
     progress: (node) => node.usage?.recounted,
   },
   backup: {

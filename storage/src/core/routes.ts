@@ -38,10 +38,10 @@ const noSplitBrain: Precondition = (node) => !node.splitBrain.isConflicted;
 const ready: Precondition = (node) => node.readiness.ready;
 /** A disk outside the topology must not stand in for its name's replica, or acknowledge for it (rules 6 and 11). */
 const member: Precondition = (node) => node.isMember;
-const senderIsMember: Precondition = (node, _step, from) => node.ring?.member(from.name) !== undefined;
+const senderIsMember: Precondition = (node, _cycle, from) => node.ring?.member(from.name) !== undefined;
 const rowsAreCurrent: Precondition = (node) => !node.hasOutdatedRows;
 /** A grant counts the bytes that one boot has pushed, and a mark is of the disk that one boot has named. */
-const forThisBoot: Precondition = (node, _step, from) => from.toBoot === node.options.boot;
+const forThisBoot: Precondition = (node, _cycle, from) => from.toBoot === node.options.boot;
 /** A hint that a cluster backup has not copied yet stays, and is delivered again later (rule 32). */
 const mayDeleteHints: Precondition = (node) => !node.backupBarrier.isHoldingHints;
 const maySweep: Precondition = (node) => node.maySweep;
@@ -156,7 +156,7 @@ export const ROUTES: { readonly [K in MessageKind]: Route<Extract<Message, { kin
     from: 'coordinator',
     requires: [],
     isUncounted: true,
-    handle: (node, _step, from, message) => node.replicaServer.allowances.add(from.boot, message),
+    handle: (node, _cycle, from, message) => node.replicaServer.allowances.add(from.boot, message),
   },
 
   // Liveness and the topology.
@@ -167,7 +167,7 @@ export const ROUTES: { readonly [K in MessageKind]: Route<Extract<Message, { kin
     handle: (node, cycle, from, message) => {
       const { id, sentMs } = message;
       const isCoordinator = from.role === 'coordinator';
-      const tail = isCoordinator ? ackTail(node) : undefined;
+      const tail = isCoordinator ? ackTail(node, from.name, cycle.now.monoMs) : undefined;
       cycle.effects.push(
         send(addressOf(from), { kind: 'heartbeatAck', id, sentMs, ...node.report, ...tail }),
       );
@@ -374,7 +374,7 @@ export const ROUTES: { readonly [K in MessageKind]: Route<Extract<Message, { kin
     from: 'coordinator',
     requires: [],
     isUncounted: true,
-    handle: (node, _step, from, { id }) => node.options.backups?.list(addressOf(from), id),
+    handle: (node, _cycle, from, { id }) => node.options.backups?.list(addressOf(from), id),
   },
   eventsRequest: {
     from: 'coordinator',
@@ -393,7 +393,7 @@ export const ROUTES: { readonly [K in MessageKind]: Route<Extract<Message, { kin
     from: 'coordinator',
     requires: [],
     isUncounted: true,
-    handle: (node, _step, from, { id }) => node.options.beginReport?.(addressOf(from), id),
+    handle: (node, _cycle, from, { id }) => node.options.beginReport?.(addressOf(from), id),
   },
   usageRequest: {
     from: 'coordinator',
@@ -434,7 +434,7 @@ export const ROUTES: { readonly [K in MessageKind]: Route<Extract<Message, { kin
 };
 
 /** Returns the fields of a heartbeat ack that only coordinators need. */
-function ackTail(node: Components): Partial<HeartbeatAck> {
+function ackTail(node: Components, coordinator: string, nowMs: number): Partial<HeartbeatAck> {
   const keys = node.usage?.liveKeys;
   const jobs = node.progress.report;
   const vnodes = node.hints?.vnodes ?? [];
@@ -453,6 +453,8 @@ function ackTail(node: Components): Partial<HeartbeatAck> {
     canCommit: !node.options.store.readOnly,
     intents: node.intents.held,
     earlierCoordinators: earlier.length === 0 ? undefined : earlier,
+    quietest: node.coordinators.quietestBesides(coordinator, nowMs),
+    syncMs: Math.round(node.options.syncMs?.() ?? 0),
   };
 }
 

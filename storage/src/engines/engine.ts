@@ -16,6 +16,8 @@ export interface Engine {
   readonly disk?: { reads(): number; readonly checkpointWrites: number };
   /** Whether the open transaction has written anything. */
   readonly isWriting: boolean;
+  /** Whether commits sync in the background, because that takes long. */
+  readonly isDiskSlow?: boolean;
   /** Whether the store's files were deleted or replaced while it was open. It is then read-only. */
   readonly isStoreMissing: boolean;
   /**

@@ -91,6 +91,10 @@ class SqliteEngine implements Engine {
     this.measureRoom();
   }
 
+  get isDiskSlow(): boolean {
+    return this.store.commits.isDiskSlow;
+  }
+
   get isWriting(): boolean {
     return this.store.isWriting;
   }

@@ -1,6 +1,7 @@
 import { SMALL_BYTES_MAX } from '@circlet/shared/protocol/limits.ts';
 import { InFlight } from '../rpc/in-flight.ts';
-import { type BudgetShare, ByteBudget } from './byte-budget.ts';
+import { Budget, type BudgetShare } from './budget.ts';
+import type { Tenant } from './tenant.ts';
 
 export interface AdmissionLimits {
   /** `--requests-max`. Default: no limit. */
@@ -11,99 +12,104 @@ export interface AdmissionLimits {
   readonly bodyBytesMax?: number | undefined;
 }
 
+/** What a request asks admission for. */
+export interface Claim {
+  readonly tenant: Tenant;
+  /** One for each key. */
+  readonly places: number;
+  readonly isForRegistry: boolean;
+}
+
+/** An admitted request. */
+export interface Ticket {
+  readonly id: number;
+  readonly tenant: Tenant;
+  readonly places: number;
+  /** No limit applies to it, and it never waits. */
+  readonly isExempt: boolean;
+  /** Gives back what it has got while it was admitted, such as its turn at a key. */
+  readonly onRelease: (() => void)[];
+}
+
 /** Room for 128 values of the maximum size. A stalled upload holds its share for 15 s. */
 const BODY_BYTES_MAX = 64 * 1024 * 1024;
-/** Internal requests that bypass all limits. They are bounded because `/v1/buckets` can cause them. */
-const INTERNAL_RESERVE = 8;
-/** For this long after overload has cut a page short, only a few pages with values are filled at once. */
-const OVERLOADED_MS = 5_000;
-const PAGES_UNDER_OVERLOAD = 4;
+/** Requests for the bucket registry that bypass all limits. They are bounded because `/v1/buckets` can cause them. */
+const EXEMPT_MAX = 8;
 
 /**
- * Decides what a coordinator takes on. Whatever it refuses gets 429. The HTTP server, the handlers and the
- * state machine share one, and each asks before it spends memory:
+ * Decides what a coordinator takes on (rule 58). Whatever it refuses gets 429. The HTTP server, the handlers and the state
+ * machine share one, and each asks before it spends memory:
  *
  *    a body arrives               admitBody
  *    a batch starts               hasRoomForBatch
- *    a listing of values starts   admitValuePage
- *    a read or write starts       admit, hasRoomForWrite
- *    it has several keys          admitFurtherKeys
+ *    a request starts             admit, hasRoomForWrite
  *    its value is large           hasRoomForTransfer
  *    a batch or listing grows     hasRoomForValues
  *    a response is ready          hasRoomForResponse
  *
- * Small things need only `admit`, because the request limit bounds their memory. Large ones can thus never
- * crowd them out.
+ * Each limit is a {@link Budget}, which refuses those that hold much. Small things need only `admit`, because the places
+ * bound their memory. The `Dispatcher` decides when an admitted request goes to the nodes.
  */
 export class Admission {
   /** Requests that the server has received but not started. */
   queued = 0;
-  /** Admitted requests that await their response. */
-  active = 0;
+  /** The places of the admitted requests that wait in the dispatcher. */
+  waiting = 0;
   /** The bytes of small writes in flight, including those that continue after the response. */
   smallBytes = 0;
-  /** The same for large reads and writes, queued or running. */
-  largeBytes = 0;
-  readonly bodies: ByteBudget;
+  /** The admitted requests, whether they wait or run. */
+  readonly places: Budget;
+  /** The bytes of large reads and writes, queued or running. */
+  readonly transfers: Budget;
+  readonly bodies: Budget;
   /** Responses that are being built, or that clients have not received yet. */
-  readonly responses: ByteBudget;
-  private readonly requestsMax: number;
-  private readonly bytesMax: number;
-  private readonly admitted = new InFlight<{ readonly id: number; readonly isExempt: boolean }>();
+  readonly responses: Budget;
+  private readonly tickets = new InFlight<Ticket>();
   private exempt = 0;
-  private furtherKeys = 0;
-  private valuePages = 0;
-  private cutShortMs = Number.NEGATIVE_INFINITY;
 
   constructor({ requestsMax = Infinity, bytesMax = Infinity, bodyBytesMax }: AdmissionLimits = {}) {
-    this.requestsMax = requestsMax;
-    this.bytesMax = bytesMax;
-    this.bodies = new ByteBudget(bodyBytesMax ?? BODY_BYTES_MAX);
-    this.responses = new ByteBudget(bytesMax);
+    this.places = new Budget(requestsMax);
+    this.transfers = new Budget(bytesMax);
+    this.bodies = new Budget(bodyBytesMax ?? BODY_BYTES_MAX);
+    this.responses = new Budget(bytesMax);
   }
 
   get isFull(): boolean {
-    return this.active + this.queued + this.furtherKeys >= this.requestsMax;
+    return this.places.used + this.queued >= this.places.max;
   }
 
   /**
-   * Returns whether the request may run, and if so counts it until {@link release}. A request is counted once,
-   * so a host may ask ahead of its state machine, and refuse without waiting for the machine's inbox.
+   * Counts a request until {@link release}, or returns undefined if it is refused. A request is counted once, so a host may
+   * ask ahead of its state machine, and refuse without waiting for the machine's inbox.
+   *
+   * Requests that wait are no reason to refuse this one. If it exceeds the limit, the dispatcher refuses one of whoever
+   * holds most.
    */
-  admit(id: number, isForRegistry: boolean): boolean {
-    if (this.admitted.get(id) !== undefined) return true;
-    const isExempt = isForRegistry && this.exempt < INTERNAL_RESERVE;
-    if (this.isFull && !isExempt) return false;
-    this.admitted.set({ id, isExempt });
-    this.active++;
+  admit(id: number, { tenant, places, isForRegistry }: Claim): Ticket | undefined {
+    const known = this.tickets.get(id);
+    if (known !== undefined) return known;
+    const isExempt = isForRegistry && this.exempt < EXEMPT_MAX;
+    if (!isExempt && !this.places.fits(tenant, places, this.places.used - this.waiting + this.queued))
+      return undefined;
+    const ticket = { id, tenant, places, isExempt, onRelease: [] };
+    this.tickets.set(ticket);
+    this.places.add(tenant, places);
     if (isExempt) this.exempt++;
-    return true;
+    return ticket;
+  }
+
+  ticketOf(id: number): Ticket | undefined {
+    return this.tickets.get(id);
   }
 
   /** Does nothing if the request was refused or is already released. */
   release(id: number): void {
-    const request = this.admitted.get(id);
-    if (request === undefined) return;
-    this.admitted.delete(id);
-    this.active--;
-    if (request.isExempt) this.exempt--;
-  }
-
-  /** A transaction counts as one request for each key. One alone fits whatever the limit, or it could never run. */
-  admitFurtherKeys(count: number): boolean {
-    const total = this.active + this.furtherKeys + count;
-    if (this.furtherKeys > 0 && total > this.requestsMax) return false;
-    this.furtherKeys += count;
-    return true;
-  }
-
-  releaseFurtherKeys(count: number): void {
-    this.furtherKeys -= count;
-  }
-
-  /** Whether the request uses the internal reserve, so that no limit applies to it. */
-  isExempt(id: number): boolean {
-    return this.exempt > 0 && this.admitted.get(id)?.isExempt === true;
+    const ticket = this.tickets.get(id);
+    if (ticket === undefined) return;
+    this.tickets.delete(id);
+    this.places.add(ticket.tenant, -ticket.places);
+    if (ticket.isExempt) this.exempt--;
+    for (const giveBack of ticket.onRelease) giveBack();
   }
 
   /** Grows a body's share to `copies` times its bytes, or returns false. */
@@ -116,33 +122,21 @@ export class Admission {
   }
 
   /** A batch's own bookkeeping must fit into half of the budget. The rest is for admitted batches' values. */
-  hasRoomForBatch(bytes: number): boolean {
-    return bytes <= SMALL_BYTES_MAX || this.responses.hasRoom(bytes + this.bytesMax / 2);
-  }
-
-  /** Refuses early under overload: nodes load rows to list them, so a page refused later has cost megabytes. */
-  admitValuePage(nowMs: number): boolean {
-    if (nowMs - this.cutShortMs < OVERLOADED_MS && this.valuePages >= PAGES_UNDER_OVERLOAD) return false;
-    this.valuePages++;
-    return true;
-  }
-
-  releaseValuePage(): void {
-    this.valuePages--;
-  }
-
-  onPageCutShort(nowMs: number): void {
-    this.cutShortMs = nowMs;
+  hasRoomForBatch(tenant: Tenant, bytes: number): boolean {
+    const { responses } = this;
+    return bytes <= SMALL_BYTES_MAX || responses.fits(tenant, bytes, responses.used, responses.max / 2);
   }
 
   hasRoomForWrite(bytes: number): boolean {
-    return this.smallBytes + bytes <= this.bytesMax;
+    return this.smallBytes + bytes <= this.transfers.max;
   }
 
-  /** A read also needs room beside the unsent responses. Any transfer fits if nothing else is held. */
-  hasRoomForTransfer(bytes: number, does: 'read' | 'write'): boolean {
-    const held = this.smallBytes + this.largeBytes + (does === 'read' ? this.responses.bytes : 0);
-    return held === 0 || held + bytes <= this.bytesMax;
+  /** A read also needs room beside the unsent responses, and they count as held by its tenant. */
+  hasRoomForTransfer(tenant: Tenant, bytes: number, does: 'read' | 'write'): boolean {
+    const { transfers, responses } = this;
+    const used = this.smallBytes + transfers.used;
+    if (does === 'write') return transfers.fits(tenant, bytes, used);
+    return [transfers, responses].every((budget) => budget.fits(tenant, bytes, used + responses.used));
   }
 
   /** Whether a response that has `bytes` of values so far may take more. */
@@ -154,12 +148,16 @@ export class Admission {
    * The last check has the highest threshold. It catches responses whose size is unknown until they are built,
    * such as key listings, and small ones that pile up in a pipeline.
    */
-  get hasRoomForResponse(): boolean {
-    return this.responses.bytes <= 1.5 * this.bytesMax;
+  hasRoomForResponse(tenant: Tenant): boolean {
+    const { responses } = this;
+    return responses.fits(tenant, 0, responses.used, 1.5 * responses.max);
   }
 
-  /** Call when a failed state machine is replaced: its operations are gone, and release nothing. */
+  /** Call when a failed state machine is replaced: its requests and operations are gone, and release nothing. */
   forgetOperations(): void {
-    this.smallBytes = this.largeBytes = this.furtherKeys = 0;
+    this.smallBytes = this.waiting = this.exempt = 0;
+    this.tickets.clear();
+    this.places.clear();
+    this.transfers.clear();
   }
 }

@@ -5,15 +5,18 @@ import { Transfers, WINDOW_BYTES } from './transfers.ts';
 import { Cycle } from '../cycle.ts';
 
 const MIB = 1024 * 1024;
+const TENANT = { caller: 'app', bucket: 'photos' };
 
 function rig(bytesMax: number) {
   const cycle = new Cycle();
   const admission = new Admission({ bytesMax });
-  const transfers = new Transfers(cycle, admission);
+  const nodes = { isAnyShared: false, slowestCommitMs: 1 };
+  const transfers = new Transfers(cycle, admission, nodes);
   const running = new Map<string, () => void>();
   const refused: string[] = [];
-  const enter = (name: string, bytes: number, does: 'read' | 'write' = 'write') =>
+  const enter = (name: string, bytes: number, does: 'read' | 'write' = 'write', tenant = TENANT) =>
     transfers.enter(
+      tenant,
       {
         bytes,
         deadlineMs: cycle.nowMs + 5_000,
@@ -27,7 +30,7 @@ function rig(bytesMax: number) {
     running.delete(name);
   };
   const at = (monoMs: number) => cycle.begin({ monoMs, wallMs: 0 });
-  return { cycle, admission, transfers, running, refused, enter, finish, at };
+  return { cycle, admission, nodes, transfers, running, refused, enter, finish, at };
 }
 
 describe('admission of large transfers', () => {
@@ -39,16 +42,41 @@ describe('admission of large transfers', () => {
     finish('b');
     expect([...running.keys()]).toEqual(['a', 'c']);
     for (const name of 'acd') finish(name);
-    expect(admission.largeBytes).toBe(0);
+    expect(admission.transfers.used).toBe(0);
   });
 
   it('small writes count against the budget of all transfers, and unsent responses against that of reads', () => {
     const { admission, refused, enter } = rig(3 * MIB);
-    admission.smallBytes = admission.responses.bytes = MIB;
+    admission.smallBytes = MIB;
+    admission.responses.add(TENANT, MIB);
     enter('a', MIB + 1, 'read');
     enter('b', 2 * MIB + 1, 'write');
     enter('c', 2 * MIB, 'write');
     expect(refused).toEqual(['a', 'b']);
+  });
+
+  it("another bucket's transfer is admitted beside a full budget, and starts before the queue", () => {
+    const { running, refused, enter, finish } = rig(8 * WINDOW_BYTES);
+    for (const name of 'abcdefghi') enter(name, WINDOW_BYTES);
+    enter('quiet', MIB, 'write', { caller: 'app', bucket: 'avatars' });
+    finish('a');
+    finish('b');
+    expect(refused).toEqual(['i']);
+    expect([...running.keys()]).toEqual(['quiet', 'c']);
+  });
+
+  it('while the nodes are shared, only as many transfers run as finish within 30 ms', () => {
+    const { nodes, running, enter, finish, at } = rig(1024 * MIB);
+    nodes.isAnyShared = true;
+    for (let i = 0; i < 1_000; i++) enter(`${i}`, MIB / 4);
+    const finishOneEvery = (ms: number, fromMs: number) => {
+      for (let nowMs = fromMs; nowMs < fromMs + 1_000; nowMs += ms) {
+        at(nowMs);
+        finish([...running.keys()][0] as string);
+      }
+      return running.size;
+    };
+    expect([finishOneEvery(20, 0), finishOneEvery(4, 1_000)]).toEqual([2, 8]);
   });
 
   it('a transfer larger than the whole budget is admitted if it is alone', () => {
@@ -71,7 +99,7 @@ describe('admission of large transfers', () => {
     finish('a');
     expect(running.size).toBe(0);
     expect(refused).toEqual(['b']);
-    expect(admission.largeBytes).toBe(0);
+    expect(admission.transfers.used).toBe(0);
   });
 
   it('a transfer is refused at once behind a stalled queue', () => {
@@ -94,9 +122,9 @@ describe('admission of large transfers', () => {
       start: (end: () => void) => end(),
       refuse: () => expect.fail('refused'),
     };
-    for (let i = 0; i < 20_000; i++) transfers.enter(failing, 'write');
+    for (let i = 0; i < 20_000; i++) transfers.enter(TENANT, failing, 'write');
     finish('a');
-    expect(admission.largeBytes).toBe(0);
+    expect(admission.transfers.used).toBe(0);
   });
 });
 

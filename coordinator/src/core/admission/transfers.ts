@@ -1,5 +1,10 @@
+import { NodeWindow } from '../cluster/node-window.ts';
+import type { NodeGates } from './node-gates.ts';
 import type { Cycle } from '../cycle.ts';
 import type { Admission } from './admission.ts';
+import { weightOfBytes } from './costs.ts';
+import { FairQueue, type Weighed } from './fair-queue.ts';
+import type { Tenant } from './tenant.ts';
 
 /** A read or a write of more than `SMALL_BYTES_MAX`. */
 export interface Transfer {
@@ -13,7 +18,13 @@ export interface Transfer {
   readonly refuse: () => void;
 }
 
-interface Queued {
+type Nodes = Pick<NodeGates, 'isAnyShared' | 'slowestCommitMs'>;
+
+/** Several times what a large write takes on an idle cluster, so that the shared window can grow with the nodes. */
+const SHARED_QUEUE = { msMin: 30, commits: 4 };
+
+interface Queued extends Weighed {
+  readonly id: number;
   readonly transfer: Transfer;
   readonly sinceMs: number;
 }
@@ -22,7 +33,7 @@ interface Queued {
  * Starts large reads and writes a few at a time, within the budget that {@link Admission} keeps.
  *
  *    over the budget --> refused at once
- *    within it       --> queue --> window --> finished
+ *    within it       --> fair queue --> window --> finished
  *                          \--half of its time has passed--> refused
  *
  * The budget bounds the coordinator's memory. The window bounds how much of its traffic is queued in NATS and
@@ -30,43 +41,59 @@ interface Queued {
  */
 export class Transfers {
   private windowBytes = 0;
+  /** The narrower window while the nodes are shared, by weight. */
+  private readonly sharedWindow = new NodeWindow(weightOfBytes(WINDOW_BYTES / 16));
+  private readonly nodes: Nodes;
   private readonly cycle: Cycle;
   private readonly admission: Admission;
-  /** By id, in the order of arrival. */
-  private readonly queue = new Map<number, Queued>();
+  private readonly queue = new FairQueue<Queued>();
+  private readonly byId = new Map<number, Queued>();
   private isStarting = false;
 
-  constructor(cycle: Cycle, admission: Admission) {
+  constructor(cycle: Cycle, admission: Admission, nodes: Nodes) {
+    this.nodes = nodes;
     this.cycle = cycle;
     this.admission = admission;
   }
 
   /** Queues or refuses a transfer. */
-  enter(transfer: Transfer, does: 'read' | 'write'): void {
+  enter(tenant: Tenant, transfer: Transfer, does: 'read' | 'write'): void {
     const { nowMs } = this.cycle;
     const maxWaitMs = (transfer.deadlineMs - nowMs) / 2;
-    const hasRoom = this.admission.hasRoomForTransfer(transfer.bytes, does);
-    // If the head of the queue has waited nearly that long, this transfer would only be refused later.
-    const isSlow = nowMs - (this.queue.values().next().value?.sinceMs ?? nowMs) > 0.8 * maxWaitMs;
+    const hasRoom = this.admission.hasRoomForTransfer(tenant, transfer.bytes, does);
+    // If the tenant's first has waited nearly that long, this transfer would only be refused later.
+    const isSlow = nowMs - (this.queue.firstOf(tenant)?.sinceMs ?? nowMs) > 0.8 * maxWaitMs;
     if (!hasRoom || isSlow || maxWaitMs <= 0) {
       transfer.refuse();
       return;
     }
     const id = this.cycle.nextId();
-    this.admission.largeBytes += transfer.bytes;
-    this.queue.set(id, { transfer, sinceMs: nowMs });
+    const queued = { id, tenant, weight: 1 + weightOfBytes(transfer.bytes), transfer, sinceMs: nowMs };
+    this.admission.transfers.add(tenant, transfer.bytes);
+    this.queue.add(queued);
+    this.byId.set(id, queued);
     this.startNext();
-    if (this.queue.has(id)) this.cycle.wake(maxWaitMs, { kind: 'admission', id });
+    if (this.byId.has(id)) this.cycle.wake(maxWaitMs, { kind: 'admission', id });
   }
 
   /** Refuses a transfer that is still queued when its timer fires. */
   expire(id: number): void {
-    const transfer = this.queue.get(id)?.transfer;
-    if (transfer === undefined) return;
-    this.queue.delete(id);
-    this.admission.largeBytes -= transfer.bytes;
+    const queued = this.byId.get(id);
+    if (queued === undefined) return;
+    this.byId.delete(id);
+    this.queue.remove(queued);
+    this.refuse(queued);
+  }
+
+  private refuse({ tenant, transfer }: Queued): void {
+    this.admission.transfers.add(tenant, -transfer.bytes);
     transfer.refuse();
-    this.startNext();
+  }
+
+  private get hasRoom(): boolean {
+    const { nodes, sharedWindow } = this;
+    sharedWindow.queueMs = Math.max(SHARED_QUEUE.msMin, SHARED_QUEUE.commits * nodes.slowestCommitMs);
+    return this.windowBytes < WINDOW_BYTES && !(nodes.isAnyShared && sharedWindow.isFull(this.cycle.nowMs));
   }
 
   private startNext(): void {
@@ -74,18 +101,22 @@ export class Transfers {
     // the queue is long.
     if (this.isStarting) return;
     this.isStarting = true;
-    for (const [id, { transfer }] of this.queue) {
-      if (this.windowBytes >= WINDOW_BYTES) break;
-      this.queue.delete(id);
+    for (let next = this.queue.next; next !== undefined && this.hasRoom; next = this.queue.next) {
+      const { id, tenant, weight, transfer } = next;
+      this.byId.delete(id);
+      this.queue.serve(next);
       if (this.cycle.nowMs >= transfer.deadlineMs) {
-        this.admission.largeBytes -= transfer.bytes;
-        transfer.refuse();
+        this.refuse(next);
         continue;
       }
       this.windowBytes += transfer.bytes;
+      this.sharedWindow.pending += weight;
+      const startedMs = this.cycle.nowMs;
       transfer.start(() => {
+        this.sharedWindow.pending -= weight;
+        this.sharedWindow.recordReply(startedMs, this.cycle.nowMs, weight);
         this.windowBytes -= transfer.bytes;
-        this.admission.largeBytes -= transfer.bytes;
+        this.admission.transfers.add(tenant, -transfer.bytes);
         this.startNext();
       });
     }

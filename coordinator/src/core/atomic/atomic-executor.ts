@@ -2,11 +2,14 @@ import { isAtomicKey } from '@circlet/shared/atomic/key.ts';
 import { addressOf, type FrameHeader } from '@circlet/shared/protocol/frame.ts';
 import { TIMEOUT_MS_DEFAULT } from '@circlet/shared/protocol/limits.ts';
 import type { MessageOf } from '@circlet/shared/protocol/message.ts';
-import { Failed } from '../flow/flow.ts';
+import type { Ticket } from '../admission/admission.ts';
+import { weightOfBytes } from '../admission/costs.ts';
+import { tenantOf } from '../admission/tenant.ts';
+import { Failed, type Flow } from '../flow/flow.ts';
 import type { Scheduler } from '../flow/scheduler.ts';
 import type { ActiveRequests } from '../request/active-requests.ts';
 import type { Cycle } from '../cycle.ts';
-import type { AtomicKeys } from './atomic-keys.ts';
+import type { AtomicKeys, Decided } from './atomic-keys.ts';
 import type { AtomicRequest, AtomicResult } from './contract.ts';
 import { failed } from './results.ts';
 import { scopeOf } from './scope.ts';
@@ -26,12 +29,35 @@ export class AtomicExecutor {
   }
 
   begin(request: AtomicRequest): void {
-    const { key, action, timeoutMs } = request;
-    const refusal = this.requests.open(request, this.requests.majority(timeoutMs), writeBytesOf(request));
-    if (refusal !== undefined) return this.respond(request, failed(refusal));
-    this.scheduler.start(this.keys.run(scopeOf(request, request, this.cycle.nowMs), key, action), (ended) =>
+    const quorum = this.requests.majority(request.timeoutMs);
+    const ticket = this.requests.open(
+      request,
+      tenantOf(request.caller, request.key),
+      quorum,
+      writeBytesOf(request),
+    );
+    if (ticket instanceof Failed) return this.respond(request, failed(ticket.failure));
+    this.scheduler.start(this.serve(request, ticket, quorum.w), (ended) =>
       this.respond(request, ended instanceof Failed ? failed(ended.failure) : ended.result),
     );
+  }
+
+  private *serve(request: AtomicRequest, ticket: Ticket, owners: number): Flow<Decided> {
+    const { key, action } = request;
+    const scope = scopeOf(request, request, this.cycle.nowMs);
+    const { timeoutMs, deadlineMs } = scope;
+    const kind = action.kind === 'get' ? 'read' : 'write';
+    const weight = 1 + weightOfBytes(writeBytesOf(request) ?? 0);
+    yield* this.requests.dispatcher.dispatch(ticket, {
+      kind,
+      key,
+      owners,
+      weight,
+      following: 0,
+      timeoutMs,
+      deadlineMs,
+    });
+    return yield* this.keys.run(scope, key, action);
   }
 
   /** Gets keys that a node has found expired, which deletes their values (rule 41). */

@@ -78,7 +78,7 @@ export class ConsensusRun {
       start: (release: () => void) => this.onReserved(rowBytes, release),
       refuse: () => operation.refuse(operations),
     };
-    return this.nextReport(() => requests.reserve(transfer, endsTransaction(command)));
+    return this.nextReport(() => requests.reserve(this.scope.origin, transfer, endsTransaction(command)));
   }
 
   private giveUp({ failure }: Failed): Flow<Chosen | Suspension> {

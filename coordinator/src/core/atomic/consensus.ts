@@ -9,10 +9,9 @@ import { type Failure, type Outcome, overloaded, type Quorum } from '../client.t
 import { downAfterOf, quorumFor } from '../request/quorum.ts';
 import type { Command, Operation, OperationEnv, Reply, RequestFailure } from '../rpc/operation.ts';
 import { OwnerWait, replicasOf } from '../rpc/owner-wait.ts';
-import { needsBusyOwner } from '../write/backpressure.ts';
 import { nodeTimeoutMs } from '../write/node-timeout.ts';
 import { NO_PREFERENCES } from '../write/placement.ts';
-import { endsTransaction, isRead } from './command.ts';
+import { isRead } from './command.ts';
 import { clockFor } from './expiry-clock.ts';
 import type { KnownLeads } from './known-leads.ts';
 import { Proposals } from './proposals.ts';
@@ -107,10 +106,7 @@ export class ConsensusOperation implements Operation {
     this.quorum = quorumFor(this.options.quorum, env.ring.topology.replicas);
     assert(2 * this.quorum.w > env.ring.topology.replicas, 'any two quorums of voters overlap');
     this.wait.reset(env);
-    if (this.phase === 'suspended') return;
-    const isUntried = this.proposals.outcome === 'none' && !endsTransaction(this.options.command);
-    if (isUntried && needsBusyOwner(env, this.preferences.owners, this.quorum.w)) this.refuse(env);
-    else this.propose(env);
+    if (this.phase !== 'suspended') this.propose(env);
   }
 
   /**

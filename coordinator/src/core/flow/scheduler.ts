@@ -69,7 +69,7 @@ export class Scheduler {
   /** Waits for a flow until `atMs`, and then fails with what `late` returns. The flow itself runs on. */
   until<T>(atMs: number, flow: Flow<T>, late: () => Failed): Flow<T> {
     return callback<T>((done) => {
-      const timer = this.setTimer(atMs - this.cycle.nowMs, () => done(late()));
+      const timer = this.after(atMs - this.cycle.nowMs, () => done(late()));
       this.start(flow, (result) => {
         if (this.timers.delete(timer)) done(result);
       });
@@ -77,7 +77,7 @@ export class Scheduler {
   }
 
   sleep(ms: number): Flow<void> {
-    return callback<void>((done) => this.setTimer(ms, done));
+    return callback<void>((done) => this.after(ms, done));
   }
 
   onTimer(id: number): void {
@@ -86,7 +86,8 @@ export class Scheduler {
     fire?.();
   }
 
-  private setTimer(afterMs: number, fire: () => void): number {
+  /** Returns the timer's id. */
+  after(afterMs: number, fire: () => void): number {
     const id = ++this.lastTimer;
     this.timers.set(id, fire);
     this.cycle.wake(Math.max(0, afterMs), { kind: 'flow', id });

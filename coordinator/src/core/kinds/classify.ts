@@ -9,11 +9,12 @@ export interface WriteTerms {
   readonly replace: Replace | undefined;
   readonly keepsTtl: boolean;
   readonly isLww: boolean;
-  /** The coordinator has recently confirmed that the bucket is `lww` (rule 23). */
-  readonly mayOverwrite: boolean;
+  /** Returns whether the coordinator has recently confirmed that the bucket is `lww` (rule 23). */
+  readonly mayOverwrite: () => boolean;
 }
 
 const PLAIN: WriteKind = { kind: 'plain' };
+export const ALWAYS = (): boolean => true;
 
 /** Decides which kind a write is. */
 export function classify(terms: WriteTerms): WriteKind {
@@ -21,11 +22,12 @@ export function classify(terms: WriteTerms): WriteKind {
   if (isDelete && context === undefined) return { kind: 'blindDelete', condition };
   // A conditional put without a context replaces all that it reads, so it has nothing left to beat.
   if (terms.isLww && (context !== undefined || condition === undefined)) {
-    const isRequested = replace !== undefined;
-    const overwrites = context === undefined && (isRequested || terms.mayOverwrite);
-    return overwrites ? { kind: 'lwwOverwrite', isRequested } : { kind: 'lww', condition };
+    const mayReplace = replace === undefined ? terms.mayOverwrite : ALWAYS;
+    return context === undefined && mayReplace()
+      ? { kind: 'lwwOverwrite', mayReplace }
+      : { kind: 'lww', condition };
   }
   if (replace !== undefined) return { kind: 'replace', condition, ...replace };
-  if (condition !== undefined) return { kind: 'conditional', condition };
+  if (condition !== undefined) return { kind: 'conditional', condition, mayReplace: terms.mayOverwrite };
   return terms.keepsTtl ? { kind: 'keepTtl' } : PLAIN;
 }

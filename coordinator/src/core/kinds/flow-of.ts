@@ -12,8 +12,12 @@ import { replace } from './replace.ts';
 import { touch } from './touch.ts';
 
 /** Runs a write request from its first step to its response. */
-export function* flowOf(env: RunEnv, request: WriteRequest | TouchRequest): Flow<ClientResponse> {
-  const run = new Run(env, request);
+export function* flowOf(
+  env: RunEnv,
+  request: WriteRequest | TouchRequest,
+  arrivedMs: number,
+): Flow<ClientResponse> {
+  const run = new Run(env, request, arrivedMs);
   const flow = request.kind === 'touch' ? touch(run as Run<TouchRequest>) : write(run as WriteRun);
   const result = yield* caught(flow);
   let response: ClientResponse =
@@ -42,7 +46,7 @@ function write(run: WriteRun): Flow<ClientResponse> {
     case 'lww':
       return run.acrossReapRounds(() => lww(run, writeKind));
     case 'lwwOverwrite':
-      return lwwOverwrite(run, run.request.write, writeKind.isRequested);
+      return lwwOverwrite(run, run.request.write, writeKind.mayReplace);
     default:
       return unreachable(writeKind);
   }

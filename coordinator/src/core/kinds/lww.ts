@@ -11,11 +11,6 @@ import { withKeptTtl } from './keep-ttl.ts';
 import { readToOverwrite } from './read-to-overwrite.ts';
 import { setExpiry } from './touch.ts';
 
-/**
- * After a slower read, a put replaces no unread value: the bucket may have left `lww`, which must apply
- * within five seconds.
- */
-const REPLACE_WITHIN_MS = 1_000;
 const ALL_OWNERS_MS = 100;
 const SIBLING_LIMIT_ATTEMPTS_MAX = 8;
 
@@ -37,11 +32,10 @@ export function* lww(run: WriteRun, { condition }: WriteOfKind<'lww'>): Flow<Cli
 }
 
 /**
- * An `lww` put without a context, which also replaces the values that it beats (rule 42). It `isRequested` if the client
- * has sent `replace=1`, and does not rely on the bucket's properties.
+ * An `lww` put without a context, which also replaces the values that it beats (rule 42). It asks `mayReplace` after
+ * each read, because the bucket may have left `lww` while the put was waiting.
  */
-export function* lwwOverwrite(run: WriteRun, put: NewWrite, isRequested: boolean): Flow<ClientResponse> {
-  const mayReplace = (): boolean => isRequested || run.elapsedMs <= REPLACE_WITHIN_MS;
+export function* lwwOverwrite(run: WriteRun, put: NewWrite, mayReplace: () => boolean): Flow<ClientResponse> {
   const majority = beforeOverwrite(run.request.quorum, run.env.replicas());
   for (let attempts = 1; ; attempts++) {
     const ofAll = put.keyed ? yield* readAllOwners(run, majority) : undefined;

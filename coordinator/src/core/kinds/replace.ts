@@ -5,6 +5,7 @@ import { Failed, type Flow } from '../flow/flow.ts';
 import { checkCondition } from '../request/precondition.ts';
 import { beforeOverwrite } from '../request/quorum.ts';
 import type { WriteRun } from '../request/run.ts';
+import { ALWAYS } from './classify.ts';
 import { sharedId, withKeptTtl } from './keep-ttl.ts';
 import { lwwOverwrite } from './lww.ts';
 import { readToOverwrite } from './read-to-overwrite.ts';
@@ -28,7 +29,7 @@ export function* replace(run: WriteRun, writeKind: WriteOfKind<'replace'>): Flow
   const hidden = yield* checkCondition(run, condition, read);
   if (hidden === undefined) return yield* run.write(withKeptTtl(run, write, read), context);
   // The key has only values that lose to a delete, so the put must win like any other in an `lww` bucket.
-  return yield* lwwOverwrite(run, { ...write, ...marker, keyed: marker !== undefined }, true);
+  return yield* lwwOverwrite(run, { ...write, ...marker, keyed: marker !== undefined }, ALWAYS);
 }
 
 function quorumOf({ env, request }: WriteRun, isRetry: boolean): Quorum {

@@ -23,12 +23,6 @@ interface OwnerScan {
   nextRequestMs: number;
 }
 
-export interface ListingEvents {
-  /** The listing waits for owners that do not reply. This may be called many times. */
-  onStalled?(): void;
-  onDone(response: ListResponse): void;
-}
-
 /**
  * The interval between list requests to one owner. It allows over 25,000 keys a second and leaves half the
  * owner's time for other work.
@@ -57,7 +51,7 @@ export class ListOperation implements Operation {
   private readonly wait: OwnerWait;
   /** A page that has advanced ends at this time, which leaves time to read the keys that it is unsure about. */
   private halfTimeMs = 0;
-  private readonly events: ListingEvents;
+  private readonly done: (response: ListResponse) => void;
   /** How long an owner may be quiet before others are queried in its place. */
   private hedgeMs = 0;
   /** The owners that have been quiet for that long. No hedge returns to one, but a failure of the others may. */
@@ -78,12 +72,12 @@ export class ListOperation implements Operation {
   private isIncomplete = false;
   private isOver = false;
 
-  constructor(id: number, request: ListRequest, deadlineMs: number, events: ListingEvents) {
+  constructor(id: number, request: ListRequest, deadlineMs: number, done: (response: ListResponse) => void) {
     this.id = id;
     this.request = request;
     this.deadlineMs = deadlineMs;
     this.wait = new OwnerWait(this, deadlineMs, downAfterOf(request));
-    this.events = events;
+    this.done = done;
     this.order = new ListOrder(request);
     this.nextKey = this.order.first;
   }
@@ -187,10 +181,7 @@ export class ListOperation implements Operation {
         const isUntried = this.tried.get(vnode)?.has(owner) !== true && !this.hedged.has(owner);
         return isUntried && view.isUsable(env.nowMs) && !view.readShare.isLagging(env.nowMs, view.heardMs);
       });
-    if (![...vnodes].every(hasSpare)) {
-      this.events.onStalled?.();
-      return;
-    }
+    if (![...vnodes].every(hasSpare)) return;
     this.replace(env, scan, this.hedged);
     for (const vnode of vnodes) this.tried.get(vnode)?.delete(node);
   }
@@ -273,10 +264,7 @@ export class ListOperation implements Operation {
     const { limit, enough = limit } = this.request;
     if (this.missing.size > 0 && !this.isIncomplete) {
       // The page names its missing vnodes, so it may go on in a stall too.
-      if (this.wait.untilDown(env, this.neededOwners(env), 'give_up')) {
-        this.events.onStalled?.();
-        return;
-      }
+      if (this.wait.untilDown(env, this.neededOwners(env), 'give_up')) return;
       this.isIncomplete = true;
       this.halfTimeMs = (env.nowMs + this.deadlineMs) / 2;
     }
@@ -413,7 +401,7 @@ export class ListOperation implements Operation {
     if (this.isOver) return;
     this.isOver = true;
     env.finish(this);
-    this.events.onDone({
+    this.done({
       kind: 'listed',
       names: this.names,
       next,

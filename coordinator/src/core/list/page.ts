@@ -1,10 +1,9 @@
 import type { ListRange } from '@circlet/shared/protocol/coordinator-node/list-order.ts';
 import type { QuorumLevel } from '../client.ts';
-import type { TraceBuffer } from '../rpc/trace-buffer.ts';
+import type { RequestOrigin } from '../request/origin.ts';
 
 /** A request for one page of full keys. Of each folder, the page has only the first key that may be live. */
-export interface ListRequest extends ListRange {
-  readonly id: number;
+export interface ListRequest extends ListRange, Pick<RequestOrigin, 'id' | 'caller' | 'traceBuffer'> {
   readonly limit: number;
   /** Once the page has this many keys, it takes what the owners have already sent, and asks for no more. Default: `limit`. */
   readonly enough?: number | undefined;
@@ -17,7 +16,6 @@ export interface ListRequest extends ListRange {
   readonly timeoutMs: number;
   /** Set if the listing is a part of a request with a longer timeout (rule 44). */
   readonly downAfterMs?: number | undefined;
-  readonly traceBuffer?: TraceBuffer | undefined;
 }
 
 export interface ListResponse {

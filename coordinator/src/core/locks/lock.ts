@@ -109,14 +109,20 @@ export class Lock {
 
   // ---- events, which only record what has happened ----
 
-  add(request: LockRequest): void {
+  /** `arrivedMs` is before its wait in admission. */
+  add(request: LockRequest, arrivedMs: number): void {
     const { id, action, atMs } = request;
-    if (action.kind === 'acquire') this.waiters.add({ ...this.arrive(request, action, atMs), id });
-    else this.addOwnerRequest(this.arrive(request, action, atMs));
+    if (action.kind === 'acquire') this.waiters.add({ ...this.arrive(request, action, atMs, arrivedMs), id });
+    else this.addOwnerRequest(this.arrive(request, action, atMs, arrivedMs));
   }
 
-  private arrive<Action extends LockAction>(origin: Origin, action: Action, atMs: number): Pending<Action> {
-    const pending = { origin, action, atMs, arrivedMs: this.env.cycle.nowMs, begunBefore: this.begun };
+  private arrive<Action extends LockAction>(
+    origin: Origin,
+    action: Action,
+    atMs: number,
+    arrivedMs: number,
+  ): Pending<Action> {
+    const pending = { origin, action, atMs, arrivedMs, begunBefore: this.begun };
     this.latest = pending;
     this.env.scheduler.wake(this);
     return pending;
@@ -410,7 +416,9 @@ export class Lock {
 
   /** Releases a grant that no request is left to receive. */
   private takeBack(holder: string, etag: string): void {
-    this.addOwnerRequest(this.arrive('internal', { kind: 'release', holder, etag }, this.atMs));
+    this.addOwnerRequest(
+      this.arrive('internal', { kind: 'release', holder, etag }, this.atMs, this.env.cycle.nowMs),
+    );
   }
 
   private renewal(

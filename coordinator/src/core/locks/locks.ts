@@ -3,6 +3,8 @@ import { type SipKey, siphash } from '@circlet/shared/hash/siphash.ts';
 import { revisionNumber } from '@circlet/shared/atomic/revision.ts';
 import { TIMEOUT_MS_DEFAULT } from '@circlet/shared/protocol/limits.ts';
 import type { FullKey } from '@circlet/shared/ring/key.ts';
+import { TWO_VISITS } from '../admission/costs.ts';
+import { forLockOwners, tenantOf } from '../admission/tenant.ts';
 import type { AtomicKeys, Decided } from '../atomic/atomic-keys.ts';
 import { failed, liveValue } from '../atomic/results.ts';
 import { scopeOf } from '../atomic/scope.ts';
@@ -57,19 +59,35 @@ export class Locks {
 
   begin(request: LockRequest): void {
     const { id, key, action } = request;
-    const failure = this.requests.open(request, this.requests.majority(TIMEOUT_MS_DEFAULT), 0);
-    if (failure !== undefined) {
+    const { cycle, scheduler } = this.env;
+    const { requests } = this;
+    const refuse = ({ failure }: Failed): void =>
       this.env.respond(request, { kind: 'lock', result: { kind: 'failed', failure } });
-      return;
-    }
-    // A request that waits counts against the limit on waiters instead.
-    if (action.kind === 'acquire' && action.waitMs > 0) this.requests.close(id);
-    const name = latin1(key);
-    const lock = this.locks.get(name) ?? this.open(name, key);
-    lock.add(request);
+    const own = tenantOf(request.caller, key);
+    const quorum = requests.majority(TIMEOUT_MS_DEFAULT);
+    const ticket = requests.open(request, action.kind === 'acquire' ? own : forLockOwners(own), quorum, 0);
+    if (ticket instanceof Failed) return refuse(ticket);
+    const arrivedMs = cycle.nowMs;
+    const times = { timeoutMs: TIMEOUT_MS_DEFAULT, deadlineMs: arrivedMs + TIMEOUT_MS_DEFAULT };
+    const demand = {
+      kind: 'lock',
+      key,
+      owners: quorum.w,
+      weight: TWO_VISITS,
+      following: 0,
+      ...times,
+    } as const;
+    scheduler.start(requests.dispatcher.dispatch(ticket, demand), (dispatched) => {
+      if (dispatched instanceof Failed) return refuse(dispatched);
+      // A request that waits for the lock counts against the limit on waiters instead.
+      if (action.kind === 'acquire' && action.waitMs > 0) requests.close(id);
+      const name = latin1(key);
+      (this.locks.get(name) ?? this.open(name, key)).add(request, arrivedMs);
+    });
   }
 
   cancel({ key, request, isRedirected }: LockCancellation): void {
+    this.requests.dispatcher.cancel(request);
     this.locks.get(latin1(key))?.endWait(request, isRedirected ? 'redirected' : 'gone');
   }
 

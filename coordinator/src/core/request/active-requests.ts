@@ -1,7 +1,10 @@
 import type { Context } from '@circlet/shared/causality/context.ts';
 import { SMALL_BYTES_MAX } from '@circlet/shared/protocol/limits.ts';
 import type { FullKey } from '@circlet/shared/ring/key.ts';
-import type { Admission } from '../admission/admission.ts';
+import type { Admission, Ticket } from '../admission/admission.ts';
+import { Dispatcher } from '../admission/dispatcher.ts';
+import { INTERNAL_TENANT, type Tenant } from '../admission/tenant.ts';
+import type { Scheduler } from '../flow/scheduler.ts';
 import { type Transfer, Transfers } from '../admission/transfers.ts';
 import { type Failure, type Outcome, overloaded, type Quorum } from '../client.ts';
 import type { ClusterState } from '../cluster/cluster-state.ts';
@@ -51,6 +54,7 @@ interface PendingRead {
 
 /** The requests in progress, for ordinary and atomic keys alike. It admits their operations, and collects their reports. */
 export class ActiveRequests {
+  readonly dispatcher: Dispatcher;
   readonly transfers: Transfers;
   private readonly cycle: Cycle;
   private readonly clusterState: ClusterState;
@@ -60,35 +64,44 @@ export class ActiveRequests {
   /** The operation reports collected so far, by request id. */
   private readonly reports = new Map<number, readonly OperationReport[]>();
 
-  constructor(cycle: Cycle, clusterState: ClusterState, operations: Operations, limits: RequestLimits) {
+  constructor(
+    cycle: Cycle,
+    scheduler: Scheduler,
+    clusterState: ClusterState,
+    operations: Operations,
+    limits: RequestLimits,
+  ) {
     this.cycle = cycle;
     this.clusterState = clusterState;
     this.operations = operations;
     this.admission = limits.admission;
     this.smallBytesMax = limits.smallBytesMax ?? SMALL_BYTES_MAX;
-    this.transfers = new Transfers(cycle, limits.admission);
+    this.dispatcher = new Dispatcher(cycle, scheduler, clusterState, limits.admission);
+    this.transfers = new Transfers(cycle, limits.admission, this.dispatcher.nodes);
   }
 
   /**
-   * Counts a request as active until {@link close}, and returns the reason to refuse it before it starts, if any.
-   * Nothing was sent, so a refused write never takes effect. `writeBytes` is undefined for a read.
+   * Admits a request until {@link close}, or returns why it is refused. Nothing was sent, so a refused write never takes
+   * effect. `writeBytes` is undefined for a read.
    */
   open(
     { id, isForRegistry = false }: RequestOrigin,
+    tenant: Tenant,
     quorum: Quorum,
     writeBytes: number | undefined,
-  ): Failure | undefined {
+    places = 1,
+  ): Ticket | Failed {
     const { admission } = this;
     const outcome = writeBytes === undefined ? undefined : ('none' as const);
     if (!this.clusterState.takesRequests(downAfterOf(quorum))) {
       const need = writeBytes === undefined ? quorum.r : quorum.w;
       const from = quorum.sloppy ? 'any' : 'owners';
-      return { code: 'quorum_unavailable', need, got: 0, from, outcome };
+      return new Failed({ code: 'quorum_unavailable', need, got: 0, from, outcome });
     }
+    const ticket = admission.admit(id, { tenant, places, isForRegistry });
     const isAdmitted =
-      admission.admit(id, isForRegistry) &&
-      (admission.hasRoomForWrite(writeBytes ?? 0) || admission.isExempt(id));
-    return isAdmitted ? undefined : this.overloaded(outcome);
+      ticket !== undefined && (ticket.isExempt || admission.hasRoomForWrite(writeBytes ?? 0));
+    return isAdmitted ? ticket : new Failed(this.overloaded(outcome));
   }
 
   /** Returns the quorum of a request for atomic keys. */
@@ -99,19 +112,23 @@ export class ActiveRequests {
   /** Ends a request that is about to be answered, and returns its operation reports. */
   close(id: number): readonly OperationReport[] | undefined {
     this.admission.release(id);
+    return this.takeReports(id);
+  }
+
+  takeReports(id: number): readonly OperationReport[] | undefined {
     const reports = this.reports.get(id);
     this.reports.delete(id);
     return reports;
   }
 
   /** Reserves memory for a write: at once if it is small, and otherwise through `transfers`. */
-  reserve(transfer: Transfer, isExempt = false): void {
+  reserve(origin: Origin, transfer: Transfer, isUrgent = false): void {
     const { bytes } = transfer;
-    if (bytes <= this.smallBytesMax || isExempt) {
+    if (bytes <= this.smallBytesMax || isUrgent || this.ticketOf(origin)?.isExempt === true) {
       this.admission.smallBytes += bytes;
       transfer.start(() => (this.admission.smallBytes -= bytes));
     } else {
-      this.transfers.enter(transfer, 'write');
+      this.transfers.enter(this.ticketOf(origin)?.tenant ?? INTERNAL_TENANT, transfer, 'write');
     }
   }
 
@@ -120,8 +137,9 @@ export class ActiveRequests {
     return overloaded(outcome);
   }
 
-  isExempt(origin: Origin): boolean {
-    return origin !== 'internal' && this.admission.isExempt(origin.id);
+  /** Work that goes on after its request's response, such as a read repair, has none either. */
+  private ticketOf(origin: Origin): Ticket | undefined {
+    return origin === 'internal' ? undefined : this.admission.ticketOf(origin.id);
   }
 
   /** Reads a key, once there is memory for its row. */
@@ -143,10 +161,11 @@ export class ActiveRequests {
     const start = (onFinish: (() => void) | undefined) => this.startRead(read, bytes, onFinish);
     const refuse = () => done?.(new Failed(this.overloaded(undefined)));
     const need = action.quorum.r;
+    const { isExempt = false, tenant = INTERNAL_TENANT } = this.ticketOf(origin) ?? {};
     if (this.cycle.nowMs >= deadlineMs)
       done?.(new Failed({ code: 'timeout', need, got: 0, from: 'any', outcome: undefined }));
-    else if (this.isExempt(origin)) start(undefined);
-    else this.transfers.enter({ bytes, deadlineMs, start, refuse }, 'read');
+    else if (isExempt) start(undefined);
+    else this.transfers.enter(tenant, { bytes, deadlineMs, start, refuse }, 'read');
   }
 
   /** Starts a read operation. `bytes` is the memory reserved for a large row. */

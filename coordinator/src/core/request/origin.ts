@@ -10,6 +10,8 @@ export type Origin = RequestOrigin | 'internal';
 export interface RequestOrigin {
   /** Unique within this process. The response carries the same id. */
   readonly id: number;
+  /** The name of the client's token, for admission. */
+  readonly caller?: string | undefined;
   /** The response includes operation reports. A request that fails for lack of replicas gets them anyway. */
   readonly isExplained?: boolean;
   /** The machine emits an event for each thing that the request's operations do, including after the response. */

@@ -1,6 +1,9 @@
 import { type Context, isTruncated } from '@circlet/shared/causality/context.ts';
 import type { ReadResult } from '../client.ts';
-import type { ClientRequest, GetRequest } from './contract.ts';
+import type { Ticket } from '../admission/admission.ts';
+import { weightOfBytes } from '../admission/costs.ts';
+import { tenantOf } from '../admission/tenant.ts';
+import type { ClientRequest, GetRequest, TouchRequest, WriteRequest } from './contract.ts';
 import type { ClusterState } from '../cluster/cluster-state.ts';
 import { callback, Failed, type Flow } from '../flow/flow.ts';
 import type { Scheduler } from '../flow/scheduler.ts';
@@ -49,24 +52,42 @@ export class RequestExecutor {
   }
 
   begin(request: ClientRequest): void {
-    const failure = this.requests.open(request, request.quorum, writeBytesOf(request));
-    if (failure !== undefined) return this.respond(request, { kind: 'failed', failure });
-    this.scheduler.start(this.flowFor(request), (result) =>
-      this.respond(request, result instanceof Failed ? { kind: 'failed', failure: result.failure } : result),
-    );
+    const { key, caller, quorum } = request;
+    const respond = (result: ClientResponse | Failed): void =>
+      this.respond(request, result instanceof Failed ? { kind: 'failed', failure: result.failure } : result);
+    const ticket = this.requests.open(request, tenantOf(caller, key), quorum, writeBytesOf(request));
+    if (ticket instanceof Failed) respond(ticket);
+    else this.scheduler.start(this.serve(request, ticket), respond);
   }
 
-  private flowFor(request: ClientRequest): Flow<ClientResponse> {
-    if (request.kind === 'get') return this.get(request);
+  private *serve(request: ClientRequest, ticket: Ticket): Flow<ClientResponse> {
+    const { key, quorum } = request;
+    const { timeoutMs } = quorum;
+    const arrivedMs = this.cycle.nowMs;
+    const deadlineMs = arrivedMs + timeoutMs;
+    const isGet = request.kind === 'get';
+    const readsFirst = !isGet && (request.kind === 'touch' || request.writeKind.kind !== 'plain');
+    yield* this.requests.dispatcher.dispatch(ticket, {
+      kind: isGet ? 'read' : 'write',
+      key,
+      owners: isGet ? quorum.r : quorum.w,
+      weight: (readsFirst ? 2 : 1) + weightOfBytes(writeBytesOf(request) ?? 0),
+      following: readsFirst ? 1 : 0,
+      timeoutMs,
+      deadlineMs,
+    });
+    return yield* isGet ? this.get(request, deadlineMs) : this.flowFor(request, arrivedMs);
+  }
+
+  private flowFor(request: WriteRequest | TouchRequest, arrivedMs: number): Flow<ClientResponse> {
     if (request.kind === 'write' && this.isForeign(request.context))
-      return flowOf(this.env, { ...request, context: withoutEpoch(request.context) });
-    return flowOf(this.env, request);
+      return flowOf(this.env, { ...request, context: withoutEpoch(request.context) }, arrivedMs);
+    return flowOf(this.env, request, arrivedMs);
   }
 
-  private get(request: GetRequest): Flow<ClientResponse> {
+  private get(request: GetRequest, deadlineMs: number): Flow<ClientResponse> {
     const { key, quorum, atMs } = request;
     const atLeast = this.isForeign(request.atLeast) ? withoutEpoch(request.atLeast) : request.atLeast;
-    const deadlineMs = this.cycle.nowMs + quorum.timeoutMs;
     return this.requests.read(request, key, { quorum, atMs, atLeast, deadlineMs });
   }
 
@@ -119,7 +140,7 @@ export class RequestExecutor {
     );
     const start = (onFinish: () => void) => requests.start(request, operation, subject, onFinish);
     const refuse = () => done(new Failed(requests.overloaded(found === undefined ? 'none' : 'unknown')));
-    requests.reserve({ bytes, deadlineMs, start, refuse }, requests.isExempt(request));
+    requests.reserve(request, { bytes, deadlineMs, start, refuse });
   }
 
   private respond({ id }: ClientRequest, response: ClientResponse): void {

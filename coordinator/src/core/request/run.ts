@@ -63,11 +63,11 @@ export class Run<Request extends WriteRequest | TouchRequest = WriteRequest | To
   private readonly beganMs: number;
   private readonly deadlineMs: number;
 
-  constructor(env: RunEnv, request: Request) {
+  constructor(env: RunEnv, request: Request, arrivedMs: number) {
     this.env = env;
     this.request = request;
     this.atMs = request.kind === 'touch' ? request.atMs : request.write.writtenAtMs;
-    this.beganMs = env.nowMs();
+    this.beganMs = arrivedMs;
     this.deadlineMs = this.beganMs + request.quorum.timeoutMs;
   }
 

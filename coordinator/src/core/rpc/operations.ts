@@ -23,6 +23,7 @@ import { InFlight } from './in-flight.ts';
 import { requestMessage } from './request-message.ts';
 import type { ClusterState } from '../cluster/cluster-state.ts';
 import type { NodeView } from '../cluster/node-view.ts';
+import type { Work } from '../cluster/node-window.ts';
 import type { BusView } from '../cluster/bus-view.ts';
 import type { Cycle } from '../cycle.ts';
 
@@ -228,7 +229,7 @@ export class Operations implements OperationEnv {
     };
     this.outstanding.set(sent);
     view.absence.onRequest(sentMs);
-    if (isWrite(request)) view.writeWindow.pending++;
+    view.windows[workOf(request)].recordRequest(this.nowMs);
     const entry = this.active.get(operation.id);
     entry?.sent.push(sent);
     if (entry?.record !== undefined) {
@@ -271,6 +272,7 @@ export class Operations implements OperationEnv {
   private recordLatency({ node, request, sentMs }: OutstandingRequest): void {
     const view = this.node(node);
     const tookMs = this.nowMs - sentMs;
+    view.windows[workOf(request)].recordReply(sentMs, this.nowMs);
     if (request.kind === 'read') {
       view.reads.add(tookMs);
     } else if (isListRequest(request)) {
@@ -278,7 +280,6 @@ export class Operations implements OperationEnv {
       view.roundTripMs = tookMs;
     } else {
       view.writes.add(tookMs);
-      view.writeWindow.recordReply(sentMs, this.nowMs);
     }
   }
 
@@ -361,19 +362,21 @@ export class Operations implements OperationEnv {
     this.reportStuck(this.outstanding.values());
   }
 
-  /** Looks for nodes that hang, and recounts the pending writes, because lost and abandoned ones get no reply. */
-  checkPendingWrites(): void {
-    const writes = this.outstanding.values().filter(({ request }) => isWrite(request));
+  /** Looks for nodes that hang, and recounts the pending requests, because lost and abandoned ones get no reply. */
+  checkPending(): void {
+    const outstanding = this.outstanding.values();
     const quiet = new Set<string>();
-    for (const view of this.clusterState.members) view.writeWindow.pending = 0;
-    for (const { node, sentMs, operation } of writes) {
+    for (const { windows } of this.clusterState.members)
+      for (const window of Object.values(windows)) window.pending = 0;
+    for (const { node, request, sentMs, operation } of outstanding) {
       const view = this.node(node);
-      if (view.writeWindow.isQueued(sentMs)) view.writeWindow.pending++;
-      if (this.active.get(operation.id) === undefined) continue;
+      const window = view.windows[workOf(request)];
+      if (window.isQueued(sentMs)) window.pending++;
+      if (workOf(request) !== 'write' || this.active.get(operation.id) === undefined) continue;
       if (this.nowMs - Math.max(sentMs, view.heardMs) >= view.overdueMs) quiet.add(node);
     }
     this.clusterState.detectHangs(quiet);
-    this.reportStuck(writes);
+    this.reportStuck(outstanding.filter(({ request }) => workOf(request) === 'write'));
   }
 
   private reportStuck(requests: readonly OutstandingRequest[]): void {
@@ -386,7 +389,7 @@ export class Operations implements OperationEnv {
 
   private complete(sent: OutstandingRequest, outcome: Reply | RequestFailure): void {
     this.outstanding.delete(sent.id);
-    if (isWrite(sent.request)) this.node(sent.node).writeWindow.pending--;
+    this.node(sent.node).windows[workOf(sent.request)].pending--;
     sent.repliedMs = this.nowMs;
     sent.outcome = outcome;
     const { operation, record } = sent;
@@ -453,8 +456,9 @@ const FORGET_AFTER_MS = 1_000;
 /** How long a trace waits for a late reply, which distinguishes a slow node from a lost one. */
 export const TRACED_LATE_MS = 10_000;
 
-function isWrite(request: OutgoingRequest): boolean {
-  return request.kind !== 'read' && !isListRequest(request);
+function workOf(request: OutgoingRequest): Work {
+  if (request.kind === 'read') return 'read';
+  return isListRequest(request) ? 'list' : 'write';
 }
 
 type WithoutKind<S> = S extends OperationEvent ? Omit<S, 'kind'> : never;

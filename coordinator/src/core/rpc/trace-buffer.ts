@@ -25,8 +25,8 @@ export class TraceBuffer {
 const OPERATIONS_MAX = 4_096;
 
 export interface OperationRecord {
-  readonly does: OperationReport['does'] | 'list';
-  /** Returns the key's quorum and nodes, or undefined if the topology has changed since. A listing has none. */
+  readonly does: OperationReport['does'] | 'list' | `wait for ${string}`;
+  /** Returns the key's quorum and nodes, or undefined if the topology has changed since. A listing or a wait has none. */
   readonly describe: (() => OperationReport | undefined) | undefined;
   readonly calls: CallRecord[];
   readonly beganMs: number;

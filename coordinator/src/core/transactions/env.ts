@@ -1,4 +1,5 @@
 import type { Ring } from '@circlet/shared/ring/topology.ts';
+import type { Dispatcher } from '../admission/dispatcher.ts';
 import type { AtomicKeys } from '../atomic/atomic-keys.ts';
 import type { Scheduler } from '../flow/scheduler.ts';
 import type { Cycle } from '../cycle.ts';
@@ -9,6 +10,7 @@ export interface TransactionEnv {
   readonly cycle: Cycle;
   readonly scheduler: Scheduler;
   readonly keys: AtomicKeys;
+  readonly dispatcher: Dispatcher;
   readonly queues: KeyQueues;
   ring(): Ring;
 }

@@ -1,7 +1,11 @@
+import { must } from '@circlet/shared/assert.ts';
 import type { RegisterValue } from '@circlet/shared/atomic/register.ts';
 import { revisionNumber } from '@circlet/shared/atomic/revision.ts';
 import type { FullKey } from '@circlet/shared/ring/key.ts';
+import { majorityOf } from '@circlet/shared/ring/too-few-members.ts';
 import { SNAPSHOT_BYTES_MAX } from '@circlet/shared/transaction/limits.ts';
+import type { Ticket } from '../admission/admission.ts';
+import { TWO_VISITS } from '../admission/costs.ts';
 import { liveValue } from '../atomic/results.ts';
 import type { Scope } from '../atomic/scope.ts';
 import { Failed, type Flow } from '../flow/flow.ts';
@@ -19,9 +23,19 @@ const PASSES_MAX = 4;
 export function* readUnchanged<Result extends SnapshotResult | TransactionResult>(
   env: TransactionEnv,
   scope: Scope,
+  ticket: Ticket,
   keys: readonly FullKey[],
   resultOf: (values: readonly RegisterValue[]) => Result,
 ): Flow<Result | undefined> {
+  yield* env.dispatcher.dispatch(ticket, {
+    kind: 'read',
+    key: must(keys[0], 'a read has a key'),
+    owners: majorityOf(env.ring().topology.replicas),
+    weight: TWO_VISITS * keys.length,
+    following: keys.length - 1,
+    timeoutMs: scope.timeoutMs,
+    deadlineMs: scope.deadlineMs,
+  });
   let before: { readonly epoch: number; readonly versions: string } | undefined;
   for (let pass = 0; pass < PASSES_MAX; pass++) {
     const { epoch } = env.ring().topology;

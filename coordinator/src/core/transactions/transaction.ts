@@ -2,8 +2,14 @@ import { must } from '@circlet/shared/assert.ts';
 import type { RegisterValue } from '@circlet/shared/atomic/register.ts';
 import { Prng } from '@circlet/shared/prng.ts';
 import type { Turn } from '@circlet/shared/protocol/coordinator-node/transaction-step.ts';
+import type { FullKey } from '@circlet/shared/ring/key.ts';
+import { positionOf, vnodeOf } from '@circlet/shared/ring/position.ts';
+import { majorityOf } from '@circlet/shared/ring/too-few-members.ts';
+import type { Ticket } from '../admission/admission.ts';
+import { weightOfTransaction } from '../admission/costs.ts';
 import type { Writer } from '../atomic/lanes.ts';
-import type { Scope } from '../atomic/scope.ts';
+import { lastStartOf, type Scope } from '../atomic/scope.ts';
+import { contended } from '../client.ts';
 import { caught, Failed, type Flow, unlessFailed } from '../flow/flow.ts';
 import { unsent } from '../request/run.ts';
 import { Attempt, type AttemptResult } from './attempt.ts';
@@ -15,6 +21,7 @@ import {
 } from './contract.ts';
 import type { TransactionEnv } from './env.ts';
 import type { Place } from './key-queues.ts';
+import { FailedAt } from './results.ts';
 
 /** For how long others leave a first attempt's intents alone, and so how long a dead coordinator holds up its keys. */
 export const INTENT_LEASE_MS = 500;
@@ -29,15 +36,18 @@ export class Transaction {
   private readonly env: TransactionEnv;
   private readonly request: TransactionRequest;
   private readonly scope: Scope;
-  private readonly place: Place;
+  private readonly ticket: Ticket;
+  private readonly keys: readonly FullKey[];
+  private place: Place | undefined;
   /** The attempt that has produced the result. */
   private last: Attempt | undefined;
 
-  constructor(env: TransactionEnv, request: TransactionRequest, scope: Scope) {
+  constructor(env: TransactionEnv, request: TransactionRequest, scope: Scope, ticket: Ticket) {
     this.env = env;
     this.request = request;
     this.scope = scope;
-    this.place = env.queues.join(request.operations.map(({ key }) => key));
+    this.ticket = ticket;
+    this.keys = request.operations.map(({ key }) => key);
   }
 
   /** After a success: what the keys held while the transaction had them all. */
@@ -46,18 +56,84 @@ export class Transaction {
   }
 
   *decide(): Flow<TransactionResult> {
-    const { keys, queues } = this.env;
     const { operations, identity } = this.request;
-    if (this.place.behind > 0) yield* keys.untilLastStart(this.scope, queues.untilFirst(this.place));
-    const primary = must(operations[primaryOf(operations)], 'a transaction has a key').key;
-    return yield* keys.lanes.asWriter(primary, identity, (writer) => this.makeAttempts(writer));
+    yield* this.waitForTurn();
+    if (this.stalledKeys.length === 0) yield* this.takeKeys();
+    // The owners may also have gone while it waited.
+    if (this.stalledKeys.length > 0) {
+      this.leave();
+      yield* this.waitForOwners();
+      yield* this.takeKeys();
+    }
+    const primary = must(this.keys[primaryOf(operations)], 'a transaction has a key');
+    return yield* this.env.keys.lanes.asWriter(primary, identity, (writer) => this.makeAttempts(writer));
   }
 
   /** Runs after the response, and passes each key on to the next transaction. */
   *cleanUp(): Flow<void> {
-    const { queues } = this.env;
-    if (this.last !== undefined) yield* this.last.cleanUp(undefined, (key) => queues.leave(this.place, key));
-    for (const { key } of this.request.operations) queues.leave(this.place, key);
+    if (this.last !== undefined) yield* this.last.cleanUp(undefined, (key) => this.leave(key));
+    this.leave();
+  }
+
+  /**
+   * A transaction that waits for absent owners of one key must not keep its healthy keys for that long. The next one for such
+   * a key settles the intent that it finds there, as that of another coordinator would.
+   */
+  leaveKeysIfStalled(): void {
+    if (this.place?.isRunning === true && this.stalledKeys.length > 0) this.leave();
+  }
+
+  private waitForTurn(): Flow<void> {
+    const { dispatcher, queues } = this.env;
+    const { timeoutMs, deadlineMs } = this.scope;
+    const lengths = this.keys.map((key) => queues.lengthOf(key));
+    const longest = Math.max(...lengths);
+    const weight = weightOfTransaction(this.keys.length);
+    return dispatcher.dispatch(this.ticket, {
+      kind: 'transaction',
+      key: must(this.keys[lengths.indexOf(longest)], 'a transaction has a key'),
+      owners: this.majority,
+      weight,
+      following: longest === 0 ? weight - 1 : 0,
+      timeoutMs,
+      deadlineMs,
+    });
+  }
+
+  /** Waits until no other transaction of this coordinator uses its keys. */
+  private *takeKeys(): Flow<void> {
+    const place = (this.place = this.env.queues.join(this.keys));
+    if (place.isRunning) return;
+    const terms = { cause: 'key', untilMs: lastStartOf(this.scope), failure: contended('none') } as const;
+    yield* this.env.dispatcher.wait(this.ticket, terms, (start) => {
+      place.onStart = start;
+      return () => this.leave();
+    });
+  }
+
+  /** A read waits for the owners as a prepare would, and fails alike, but holds nothing meanwhile. */
+  private *waitForOwners(): Flow<void> {
+    for (const key of this.stalledKeys) {
+      const read = yield* caught(this.env.keys.registers.read(this.scope, key));
+      if (read instanceof Failed) throw new FailedAt(unsent(read.failure), this.keys.indexOf(key));
+    }
+  }
+
+  private get stalledKeys(): readonly FullKey[] {
+    const { nodes } = this.env.dispatcher;
+    if (!nodes.isAnyUnresponsive) return [];
+    const { vnodes } = this.env.ring();
+    return this.keys.filter((key) =>
+      nodes.wouldWaitForOwners(vnodeOf(positionOf(key), vnodes), this.majority, this.scope.timeoutMs),
+    );
+  }
+
+  private get majority(): number {
+    return majorityOf(this.env.ring().topology.replicas);
+  }
+
+  private leave(key?: FullKey): void {
+    if (this.place !== undefined) this.env.queues.leave(this.place, key);
   }
 
   private *makeAttempts(writer: Writer): Flow<TransactionResult> {

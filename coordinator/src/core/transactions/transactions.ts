@@ -1,22 +1,25 @@
 import { assert, must } from '@circlet/shared/assert.ts';
-import { TIMEOUT_MS_DEFAULT } from '@circlet/shared/protocol/limits.ts';
+import type { FullKey } from '@circlet/shared/ring/key.ts';
+import type { Ticket } from '../admission/admission.ts';
+import { tenantOf } from '../admission/tenant.ts';
 import type { AtomicKeys } from '../atomic/atomic-keys.ts';
 import { withoutOutcome } from '../atomic/results.ts';
 import { type Scope, scopeOf } from '../atomic/scope.ts';
-import { contended, type Failure } from '../client.ts';
+import { contended } from '../client.ts';
 import type { ClusterState } from '../cluster/cluster-state.ts';
+import type { Cycle } from '../cycle.ts';
 import { caught, Failed, type Flow } from '../flow/flow.ts';
 import type { Scheduler } from '../flow/scheduler.ts';
 import type { ActiveRequests } from '../request/active-requests.ts';
 import { unsent } from '../request/run.ts';
-import type { Cycle } from '../cycle.ts';
-import type {
-  AttemptReport,
-  SnapshotRequest,
-  SnapshotResult,
-  TransactionFailure,
-  TransactionRequest,
-  TransactionResult,
+import {
+  type AttemptReport,
+  primaryOf,
+  type SnapshotRequest,
+  type SnapshotResult,
+  type TransactionFailure,
+  type TransactionRequest,
+  type TransactionResult,
 } from './contract.ts';
 import type { TransactionEnv } from './env.ts';
 import { KeyQueues } from './key-queues.ts';
@@ -34,6 +37,8 @@ export class Transactions {
   private readonly env: TransactionEnv;
   private readonly clusterState: ClusterState;
   private readonly requests: ActiveRequests;
+  /** Those that are not decided yet. */
+  private readonly open = new Set<Transaction>();
 
   constructor(
     cycle: Cycle,
@@ -48,35 +53,51 @@ export class Transactions {
       cycle,
       scheduler,
       keys,
+      dispatcher: requests.dispatcher,
       queues: new KeyQueues(),
       ring: () => must(clusterState.ring, 'requests are admitted only once a topology is known'),
     };
   }
 
   begin(request: TransactionRequest): void {
-    const failure =
-      this.refusalForReleases() ?? this.admit(request, request.operations.length, this.transact(request));
-    if (failure !== undefined) this.respond(request, { kind: 'failed', failure }, []);
+    const { operations } = request;
+    const failure = this.refusalForReleases();
+    if (failure !== undefined) return this.respond(request, { kind: 'failed', failure }, []);
+    const { key } = must(operations[primaryOf(operations)], 'a transaction has a key');
+    const refusal = this.admit(request, key, operations.length, (ticket) => this.transact(request, ticket));
+    if (refusal !== undefined) this.respond(request, refusal, []);
   }
 
   snapshot(request: SnapshotRequest): void {
-    const failure = this.admit(request, request.keys.length, this.read(request));
-    if (failure !== undefined) this.respondToRead(request, { kind: 'failed', failure }, []);
+    const key = must(request.keys[0], 'a snapshot has a key');
+    const refusal = this.admit(request, key, request.keys.length, (ticket) => this.read(request, ticket));
+    if (refusal !== undefined) this.respondToRead(request, refusal, []);
   }
 
-  /** Starts a request's flow, or returns why it is refused. Its keys count in admission until its intents are gone. */
+  tick(): void {
+    if (this.open.size === 0 || !this.env.dispatcher.nodes.isAnyUnresponsive) return;
+    for (const transaction of this.open) transaction.leaveKeysIfStalled();
+  }
+
+  /** Starts a request's flow, or returns why it is refused. It has a place for each key until its intents are gone. */
   private admit(
     request: TransactionRequest | SnapshotRequest,
-    keys: number,
-    flow: Flow<void>,
-  ): Failure | undefined {
+    key: FullKey,
+    places: number,
+    flow: (ticket: Ticket) => Flow<void>,
+  ): Failed | undefined {
     const { requests } = this;
-    const refusal = requests.open(request, requests.majority(TIMEOUT_MS_DEFAULT), 0);
-    if (refusal !== undefined) return refusal;
-    if (!requests.admission.admitFurtherKeys(keys - 1)) return requests.overloaded('none');
-    this.env.scheduler.start(flow, (ended) => {
+    const ticket = requests.open(
+      request,
+      tenantOf(request.caller, key),
+      requests.majority(request.timeoutMs),
+      0,
+      places,
+    );
+    if (ticket instanceof Failed) return ticket;
+    this.env.scheduler.start(flow(ticket), (ended) => {
       assert(!(ended instanceof Failed), 'the client gets every failure');
-      requests.admission.releaseFurtherKeys(keys - 1);
+      requests.close(request.id);
     });
     return undefined;
   }
@@ -86,33 +107,43 @@ export class Transactions {
     return processes.length === 0 ? undefined : { code: 'upgrade_incomplete', processes };
   }
 
-  private *transact(request: TransactionRequest): Flow<void> {
+  private *transact(request: TransactionRequest, ticket: Ticket): Flow<void> {
     const scope = scopeOf(request, request, this.env.cycle.nowMs);
-    const checked = yield* caught(this.checkByReading(request, scope));
+    const checked = yield* caught(this.checkByReading(request, scope, ticket));
     if (checked instanceof Failed) {
       this.respond(request, { ...resultOfFailed(checked), failure: unsent(checked.failure) }, []);
     } else if (checked === undefined) {
-      const transaction = new Transaction(this.env, request, scope);
-      this.respond(request, yield* caught(transaction.decide()), transaction.attempts);
+      const transaction = new Transaction(this.env, request, scope, ticket);
+      this.respond(request, yield* this.decide(transaction), transaction.attempts);
       yield* transaction.cleanUp();
     } else {
       this.respond(request, checked, []);
     }
   }
 
+  private *decide(transaction: Transaction): Flow<TransactionResult | Failed> {
+    this.open.add(transaction);
+    const result = yield* caught(transaction.decide());
+    this.open.delete(transaction);
+    return result;
+  }
+
   /** Checks alone store no intents, unless their keys keep changing. Returns undefined if the transaction must run. */
   private *checkByReading(
     { operations }: TransactionRequest,
     scope: Scope,
+    ticket: Ticket,
   ): Flow<TransactionResult | undefined> {
     if (operations.some(({ action }) => action.kind !== 'check')) return undefined;
     const keys = operations.map(({ key }) => key);
-    return yield* readUnchanged(this.env, scope, keys, (values) => resultOfChecks(operations, values));
+    return yield* readUnchanged(this.env, scope, ticket, keys, (values) =>
+      resultOfChecks(operations, values),
+    );
   }
 
-  private *read(request: SnapshotRequest): Flow<void> {
+  private *read(request: SnapshotRequest, ticket: Ticket): Flow<void> {
     const scope = scopeOf(request, request, this.env.cycle.nowMs);
-    const unchanged = yield* caught(readUnchanged(this.env, scope, request.keys, snapshotOf));
+    const unchanged = yield* caught(readUnchanged(this.env, scope, ticket, request.keys, snapshotOf));
     if (unchanged !== undefined || this.refusalForReleases() !== undefined) {
       this.respondToRead(request, unchanged ?? new Failed(contended(undefined)), []);
       return;
@@ -122,8 +153,8 @@ export class Transactions {
       key,
       action: { kind: 'check' as const, condition: undefined },
     }));
-    const checks = new Transaction(this.env, { ...request, operations, identity: undefined }, scope);
-    const held = yield* caught(checks.decide());
+    const checks = new Transaction(this.env, { ...request, operations, identity: undefined }, scope, ticket);
+    const held = yield* this.decide(checks);
     const result = held instanceof Failed || held.kind === 'failed' ? held : snapshotOf(checks.values);
     this.respondToRead(request, result, checks.attempts);
     yield* checks.cleanUp();
@@ -135,7 +166,12 @@ export class Transactions {
     attempts: readonly AttemptReport[],
   ): void {
     const result = ended instanceof Failed ? resultOfFailed(ended) : ended;
-    this.env.cycle.respond(id, { kind: 'transaction', result, attempts, reports: this.requests.close(id) });
+    this.env.cycle.respond(id, {
+      kind: 'transaction',
+      result,
+      attempts,
+      reports: this.requests.takeReports(id),
+    });
   }
 
   private respondToRead(
@@ -145,6 +181,11 @@ export class Transactions {
   ): void {
     const read = ended instanceof Failed ? resultOfFailed(ended) : ended;
     const result = read.kind === 'failed' ? { ...read, failure: withoutOutcome(read.failure) } : read;
-    this.env.cycle.respond(id, { kind: 'snapshot', result, attempts, reports: this.requests.close(id) });
+    this.env.cycle.respond(id, {
+      kind: 'snapshot',
+      result,
+      attempts,
+      reports: this.requests.takeReports(id),
+    });
   }
 }

@@ -104,7 +104,7 @@ export class QuorumReads implements Reads {
     const id = cycle.nextId();
     const { r, levels } = this.quorum;
     const request = { id, from, end, limit: PAGE_KEYS, r, rLevel: levels?.r, atMs, timeoutMs: TIMEOUT_MS };
-    operations.begin(new ListOperation(id, request, cycle.nowMs + TIMEOUT_MS, { onDone: done }));
+    operations.begin(new ListOperation(id, request, cycle.nowMs + TIMEOUT_MS, done));
   }
 
   private get quorum(): Quorum {

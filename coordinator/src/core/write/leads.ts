@@ -115,7 +115,7 @@ export class Leads {
     // A refilling owner gives its time to the refill.
     const isRefilling = ({ name }: NodeView) => placement.targetOf(name)?.isRefilling === true;
     const prompt = owners.filter(
-      (view) => !view.isHung && !view.writeWindow.isFull(env.nowMs) && !isRefilling(view),
+      (view) => !view.isHung && !view.windows.write.isFull(env.nowMs) && !isRefilling(view),
     );
     const best = pickFastest(prompt.length > 0 ? prompt : owners, preferences.lead, 'writes', env.nowMs);
     if (best !== undefined) return placement.targetOf(best.name);

@@ -6,7 +6,6 @@ import { ownersAwaited, quorumFor, type Shortfall, shortfall, type Verdict } fro
 import { type MergeRequest, mergeRequests } from '../rpc/merge-requests.ts';
 import { isPassing, type Operation, type OperationEnv, type RequestFailure } from '../rpc/operation.ts';
 import { isDueForRecall, replicasOf } from '../rpc/owner-wait.ts';
-import { needsBusyOwner } from './backpressure.ts';
 import type { WriteOptions } from './contract.ts';
 import type { Copy } from './copies.ts';
 import type { MintedWrite } from './minted.ts';
@@ -79,10 +78,6 @@ export class Replication {
   /** The owners and the transition replicas. */
   get replicas(): readonly string[] {
     return replicasOf(this.placement.preferences);
-  }
-
-  isCongested(env: OperationEnv): boolean {
-    return needsBusyOwner(env, this.placement.preferences.owners, this.quorum.w);
   }
 
   // ---- sending and counting ----

@@ -1,5 +1,5 @@
 import { assert } from '@circlet/shared/assert.ts';
-import { type Failure, overloaded } from '../client.ts';
+import type { Failure } from '../client.ts';
 import { downAfterOf, type Shortfall } from '../request/quorum.ts';
 import type { Operation, OperationEnv, Reply, RequestFailure, StateReply } from '../rpc/operation.ts';
 import { OwnerWait } from '../rpc/owner-wait.ts';
@@ -69,10 +69,7 @@ export class WriteOperation implements Operation {
 
   /** 2. Ask one of them to give the write its dot, and to store it. */
   private lead(env: OperationEnv): void {
-    if (this.phase !== 'leading') return;
-    if (this.leads.outcome === 'none' && this.replication.isCongested(env))
-      this.fail(env, overloaded('none'));
-    else if (!this.leads.askNext(env)) this.onNoLead(env);
+    if (this.phase === 'leading' && !this.leads.askNext(env)) this.onNoLead(env);
   }
 
   onReply(env: OperationEnv, node: string, requestId: number, reply: Reply): void {

@@ -14,8 +14,8 @@ export function atomicKeySpace(service: AtomicService): KeySpace {
     prefix: ATOMIC_PREFIX,
     storedBucket: atomicBucketOf,
     params: atomicListParams,
-    read: async (key, { timeoutMs }) => {
-      const result = await service.get({ key, timeoutMs });
+    read: async (key, { timeoutMs }, client) => {
+      const result = await service.get({ client, key, timeoutMs });
       return result.kind === 'found' ? { kind: 'found', json: () => atomicJson(result.part) } : result;
     },
   };

@@ -178,7 +178,7 @@ function parseTarget(request: HttpRequest, name: FullKey): WithReturnValue<Atomi
       'Atomic keys take no Circlet-Context. To replace only the value that you read, send its ETag as If-Match.',
     );
   }
-  return { key, timeoutMs, reports: isExplained ? [] : undefined, returnValue };
+  return { client: request, key, timeoutMs, reports: isExplained ? [] : undefined, returnValue };
 }
 
 /** Validates the rights, query and headers that all writes share, before any of the body is read. */
@@ -199,6 +199,7 @@ function parseWriteHead(request: HttpRequest, name: FullKey): WithReturnValue<At
   const isRetry = isRetryOf(request, idempotency !== undefined);
   const retryForMs = retryForMsOf(request, idempotency !== undefined);
   return {
+    client: request,
     key,
     timeoutMs,
     reports,

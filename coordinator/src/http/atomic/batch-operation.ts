@@ -62,10 +62,11 @@ export async function writeAtomic(
   service: AtomicService,
   write: AtomicBatchWrite,
 ): Promise<AtomicBatchResult> {
-  const { key, timeoutMs, operation, principal, put } = write;
+  const { client, key, timeoutMs, operation, principal, put } = write;
   const idempotency =
     operation.op === 'touch' ? undefined : checkedIdempotency(operation.idempotencyKey, operation.sequence);
   const head = {
+    client,
     key,
     timeoutMs,
     principal: principal.name,

@@ -16,16 +16,17 @@ import type { Quorum } from '../../core/client.ts';
 import { withTimeout } from '../../core/request/quorum.ts';
 import { encodeBodyHead } from '../../core/request/body.ts';
 import type { Admission } from '../../core/admission/admission.ts';
-import { BudgetShare } from '../../core/admission/byte-budget.ts';
+import { BudgetShare } from '../../core/admission/budget.ts';
+import type { Tenant } from '../../core/admission/tenant.ts';
+import type { Client } from '../../service/port.ts';
 import type { HttpRequest } from '../request.ts';
 import { NO_ATOMIC_VALUE } from '../../service/atomic-problems.ts';
 import type { AtomicService } from '../../service/atomic-service.ts';
 import { atomicJson } from '../atomic/atomic-key-space.ts';
 import { checkKindOfKey, conditionOf, reasonOfMalformed, writeAtomic } from '../atomic/batch-operation.ts';
-import { demandOfOperation, weightOfBytes } from '../demands.ts';
-import { conflictOf } from './conflict.ts';
+import { weightOfBytes } from '../../core/admission/costs.ts';
+import { demandOfOperation } from '../demands.ts';
 import { nonEmptyContext } from '../parse/empty-context.ts';
-import { isoDate } from '../parse/http-date.ts';
 import { isJsonObject, jsonBody } from '../parse/json-body.ts';
 import { EncodedItem, listReply } from './json-list.ts';
 import { atomicKeyOf, bucketOf, keyOfText } from '../parse/key-path.ts';
@@ -52,8 +53,7 @@ import {
 import { batchQuorum } from '../parse/quorum-params.ts';
 import { NO_QUORUM_DEFAULTS, type QuorumDefaults } from '../../service/buckets/quorum-defaults.ts';
 import type { Reply } from '../reply.ts';
-import type { Representation } from '../../service/representation.ts';
-import { base64, siblingJson } from './sibling-json.ts';
+import { valueJson } from './sibling-json.ts';
 import { expiryFields } from './value-headers.ts';
 import { checkedIdempotency } from '../../service/write-id.ts';
 
@@ -110,7 +110,8 @@ export class BatchHandler {
     checkBodyEncoding(request);
     // Check admission by length first, because parsing is most of the cost of a rejected batch.
     const length = Number(request.header('content-length') ?? 0);
-    if (length > UNPARSED_BYTES) this.admit(Math.min(limits.batchOperations, length / OPERATION_CHARS));
+    if (length > UNPARSED_BYTES)
+      this.admit(request.tenant, Math.min(limits.batchOperations, length / OPERATION_CHARS));
     const body = await jsonBody(request, limits.batchBytes, {
       count: (limits.batchOperations + 1) * OPERATION_ITEMS_MAX,
       reason: 'operations',
@@ -125,8 +126,8 @@ export class BatchHandler {
     }
     const demands = operations.map(demandOfOperation);
     request.demands = demands;
-    this.admit(operations.length);
-    const share = new BudgetShare(this.options.admission.responses);
+    this.admit(request.tenant, operations.length);
+    const share = new BudgetShare(this.options.admission.responses, request.tenant);
     share.add(operations.length * BATCH_OPERATION_BYTES);
     const run = new BatchRun(
       this.options,
@@ -161,8 +162,8 @@ export class BatchHandler {
     return isRefused ? { ...reply, headers: { ...reply.headers, 'Retry-After': '1' } } : reply;
   }
 
-  private admit(operations: number): void {
-    if (!this.options.admission.hasRoomForBatch(operations * BATCH_OPERATION_BYTES))
+  private admit(tenant: Tenant, operations: number): void {
+    if (!this.options.admission.hasRoomForBatch(tenant, operations * BATCH_OPERATION_BYTES))
       throw new Refused({ ...NO_ROOM_FOR_RESPONSE, outcome: 'none' });
   }
 }
@@ -199,6 +200,7 @@ class BatchRun {
   readonly valid: (BatchOperation | undefined)[] = [];
   private readonly options: BatchOptions;
   private readonly share: BudgetShare;
+  private readonly client: Client;
   private readonly principal: Principal;
   private readonly isRetry: boolean;
   private readonly quorumFor: (bucketDefaults: QuorumDefaults) => Quorum;
@@ -222,6 +224,7 @@ class BatchRun {
   ) {
     this.options = options;
     this.share = share;
+    this.client = request;
     this.principal = request.principal;
     this.isRetry = isRetry(request);
     this.quorumFor = quorumFor;
@@ -295,6 +298,7 @@ class BatchRun {
     const put = operation.op === 'put' ? operation : undefined;
     const rules = put && (buckets.cachedRulesFor(name) ?? (await this.rulesFor(task)));
     const result = await writeAtomic(atomicService, {
+      client: this.client,
       key,
       timeoutMs: this.timeLeftFor(task),
       operation,
@@ -310,7 +314,7 @@ class BatchRun {
     const timeoutMs = this.timeLeftFor(task);
     const obstacle = this.obstacleToGet();
     if (obstacle !== undefined) return new Failed(obstacle);
-    const result = await this.options.atomicService.get({ key: task.key, timeoutMs });
+    const result = await this.options.atomicService.get({ client: this.client, key: task.key, timeoutMs });
     if (result.kind === 'absent') return new Failed(NO_ATOMIC_VALUE);
     if (result.kind === 'failed') return new Failed(this.filterReports(task, result.problem));
     return this.counted(atomicJson(result.part), result.part.value.length);
@@ -347,22 +351,24 @@ class BatchRun {
     quorum: Quorum,
     rules: BucketRules,
   ): ObjectResult | Promise<ObjectResult> {
-    const { service, clock } = this.options;
+    const { service, buckets, clock } = this.options;
+    const { client } = this;
     const { reconcile } = rules;
     if (operation.op === 'touch')
-      return service.touch({ key, quorum, ttlSeconds: operation.ttlSeconds, reconcile });
+      return service.touch({ client, key, quorum, ttlSeconds: operation.ttlSeconds, reconcile });
     const removesUnseen = operation.op === 'delete' || (operation.op === 'put' && operation.replace === true);
     const clientContext = service.verifyContext(key, nonEmptyContext(operation.context, removesUnseen));
     const bytesMax = batchBytesMax(reconcile);
     if (operation.op === 'get') {
       const problem = this.obstacleToGet();
       if (problem !== undefined) return { kind: 'failed', problem };
-      return service.get({ key, quorum, clientContext, bytesMax, reconcile, reports: undefined });
+      return service.get({ client, key, quorum, clientContext, bytesMax, reconcile, reports: undefined });
     }
     const idempotency = checkedIdempotency(operation.idempotencyKey, operation.sequence);
     if (rules.isLastWriteWins) clock.check();
     const put = operation.op === 'put' ? operation : undefined;
     return service.write({
+      client,
       principal: this.principal.name,
       key,
       quorum,
@@ -379,7 +385,7 @@ class BatchRun {
       returnValue: false,
       bytesMax,
       reconcile,
-      mayOverwrite: put !== undefined && rules.mayOverwrite,
+      mayOverwrite: () => buckets.mayOverwrite(key),
       reports: undefined,
     });
   }
@@ -452,44 +458,6 @@ class BatchRun {
 
 function isRefusedGet({ operation }: Task, result: OperationResult): result is Failed {
   return operation.op === 'get' && result instanceof Failed && result.problem.code === 'overloaded';
-}
-
-/**
- * Converts a representation to the JSON of a batch result or a listed object. An absent field is undefined,
- * which `JSON.stringify` omits, so that all results have one shape.
- */
-export function valueJson({
-  status,
-  token,
-  etag,
-  parts,
-  omitted,
-  unmerged,
-}: Representation): Omit<BatchResult, 'problem'> {
-  const [part] = parts;
-  if (status === 300 || part === undefined) {
-    const siblings = parts.map(siblingJson);
-    return {
-      status,
-      context: token,
-      etag,
-      conflict: conflictOf(unmerged),
-      siblings,
-      siblingsOmitted: omitted > 0 ? omitted : undefined,
-    };
-  }
-  const { contentType, meta, value, writtenAtMs, ttlSeconds, expiresAtMs } = part;
-  return {
-    status,
-    context: token,
-    etag,
-    contentType,
-    lastModified: isoDate(writtenAtMs),
-    meta: meta.length > 0 ? Object.fromEntries(meta) : undefined,
-    ttlSeconds,
-    expiresAt: expiresAtMs === undefined ? undefined : isoDate(expiresAtMs),
-    valueBase64: base64(value),
-  };
 }
 
 /** What `null` stands for, as Python writes `None` and Go a nil map. In other fields it is an error. */

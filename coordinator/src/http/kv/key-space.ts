@@ -4,10 +4,11 @@ import type { Quorum } from '../../core/client.ts';
 import type { Buckets } from '../../service/buckets/buckets.ts';
 import { batchBytesMax } from '../../service/limits.ts';
 import type { ObjectService } from '../../service/object-service.ts';
+import type { Client } from '../../service/port.ts';
 import type { Problem } from '../../service/problems.ts';
 import { type ListParams, listParams } from '../parse/quorum-params.ts';
 import { OBJECTS_PREFIX } from '../routes.ts';
-import { valueJson } from './batch.ts';
+import { valueJson } from './sibling-json.ts';
 
 /** What a listing needs to know about one kind of key. */
 export interface KeySpace {
@@ -16,7 +17,7 @@ export interface KeySpace {
   /** Returns the name under which a bucket's keys are stored, or throws Refused. */
   storedBucket(bucket: Uint8Array): Uint8Array;
   params(query: string, replicas: number): ListParams;
-  read(key: FullKey, quorum: Quorum): Promise<ListedValue>;
+  read(key: FullKey, quorum: Quorum, client: Client): Promise<ListedValue>;
 }
 
 export type ListedValue =
@@ -31,11 +32,18 @@ export function objectKeySpace(service: ObjectService, buckets: Buckets): KeySpa
     prefix: OBJECTS_PREFIX,
     storedBucket: (bucket) => bucket,
     params: listParams,
-    read: async (key, quorum) => {
+    read: async (key, quorum, client) => {
       const { reconcile } =
         buckets.cachedRulesFor(key) ?? (await buckets.rulesFor(key, 'read', quorum.timeoutMs));
       const bytesMax = batchBytesMax(reconcile);
-      const result = await service.get({ key, quorum, clientContext: undefined, bytesMax, reconcile });
+      const result = await service.get({
+        client,
+        key,
+        quorum,
+        clientContext: undefined,
+        bytesMax,
+        reconcile,
+      });
       if (result.kind === 'failed') return result;
       if (result.kind !== 'representation' || result.representation.status === 404) return { kind: 'absent' };
       return { kind: 'found', json: () => valueJson(result.representation) };

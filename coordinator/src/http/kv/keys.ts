@@ -7,15 +7,15 @@ import { positionOf, vnodeOf } from '@circlet/shared/ring/position.ts';
 import { downAfterOf, withTimeout } from '../../core/request/quorum.ts';
 import type { ListedKey } from '../../core/list/page.ts';
 import type { Admission } from '../../core/admission/admission.ts';
-import { BudgetShare } from '../../core/admission/byte-budget.ts';
+import { BudgetShare } from '../../core/admission/budget.ts';
 import { CLOCK_UNKNOWN } from '../../service/clock-unknown.ts';
-import { weightOfBytes, weightOfListing } from '../demands.ts';
+import { weightOfBytes, weightOfListing } from '../../core/admission/costs.ts';
 import type { HttpRequest } from '../request.ts';
 import { EncodedItem, listReply } from './json-list.ts';
 import type { KeySpace } from './key-space.ts';
 import { bucketInPath } from '../parse/key-path.ts';
 import { BATCH_CONCURRENCY, SIBLINGS_RESPONSE_BYTES_MAX } from '../../service/limits.ts';
-import type { CoordinatorPort } from '../../service/port.ts';
+import type { Client, CoordinatorPort } from '../../service/port.ts';
 import { NOT_READY, type Problem, Refused } from '../../service/problems.ts';
 import { cursorOf, listRange } from '../parse/list-range.ts';
 import type { ListParams } from '../parse/quorum-params.ts';
@@ -64,17 +64,11 @@ export class KeyListHandler {
     // A listing that fails or is refused counts by what it asked for.
     request.demands = [{ bucket: name, weight: weightOfListing(params.limit) }];
     if (params.values) request.principal.authorize('read', name);
-    const { admission, monotonicMs } = this.options;
-    const share = new BudgetShare(admission.responses);
-    const page = new Page(this.options, space, share, bucket, params);
-    if (params.values && !admission.admitValuePage(monotonicMs())) throw new Refused(NO_ROOM_FOR_VALUES);
-    try {
-      await page.fill();
-    } finally {
-      share.release();
-      if (params.values) admission.releaseValuePage();
-      if (page.isCutShort) admission.onPageCutShort(monotonicMs());
-    }
+    const share = new BudgetShare(this.options.admission.responses, request.tenant);
+    const page = new Page(this.options, request, space, share, bucket, params);
+    // Nodes load rows to list them, so a page that is refused later has cost megabytes.
+    if (params.values && !share.hasRoom(0)) throw new Refused(NO_ROOM_FOR_VALUES);
+    await page.fill().finally(() => share.release());
     request.isIncomplete = page.missing.size > 0;
     request.demands = [{ bucket: name, weight: page.weight }];
     return page.reply(name, params.end === '' ? EMPTY_END_WARNING : plusWarning(request.query));
@@ -84,6 +78,7 @@ export class KeyListHandler {
 /** Builds one page of a listing. */
 class Page {
   private readonly options: KeyListOptions;
+  private readonly client: Client;
   private readonly space: KeySpace;
   private readonly share: BudgetShare;
   private readonly params: ListParams;
@@ -96,18 +91,20 @@ class Page {
   private readonly belowQuorum = new Set<number>();
   private bytes = 0;
   /** Set when overload ends the page early. */
-  isCutShort = false;
+  private isCutShort = false;
   /** Where the next page starts. Undefined after the last page. */
   private next: Uint8Array | undefined;
 
   constructor(
     options: KeyListOptions,
+    client: Client,
     space: KeySpace,
     share: BudgetShare,
     bucket: Uint8Array,
     params: ListParams,
   ) {
     this.options = options;
+    this.client = client;
     this.space = space;
     this.share = share;
     this.params = params;
@@ -189,7 +186,10 @@ class Page {
     const times = { timeoutMs: this.leftMs, downAfterMs: downAfterOf(quorum) };
     const atMs = nowMs();
     if (atMs === undefined) throw new Refused(port.cluster.ring === undefined ? NOT_READY : CLOCK_UNKNOWN);
-    const listing = await port.list({ ...range, r: quorum.r, rLevel: quorum.levels?.r, atMs, ...times });
+    const listing = await port.list(
+      { ...range, r: quorum.r, rLevel: quorum.levels?.r, atMs, ...times },
+      this.client,
+    );
     if (listing.kind === 'noResponse') throw new Refused(LISTING_PROBLEMS[listing.why]);
     for (const vnode of listing.missing) this.belowQuorum.add(vnode);
     for (const vnode of quorum.withoutOwners === 'fail' ? listing.missing : listing.unlisted)
@@ -255,7 +255,7 @@ class Page {
     const { ring } = port.cluster;
     const vnode = ring && vnodeOf(positionOf(key), ring.vnodes);
     const quorum = vnode !== undefined && this.missing.has(vnode) ? degradedQuorum : readQuorum;
-    const result = await this.space.read(key, withTimeout(quorum, this.leftMs));
+    const result = await this.space.read(key, withTimeout(quorum, this.leftMs), this.client);
     if (result.kind === 'absent') return undefined;
     if (result.kind === 'failed') {
       if (result.problem.code === 'overloaded') return 'overloaded';
@@ -281,7 +281,8 @@ const TOO_SLOW: Problem = {
 };
 const BUSY: Problem = {
   code: 'overloaded',
-  detail: 'This coordinator is running too many listings. Retry shortly.',
+  detail:
+    'This coordinator is overloaded, and the listing did not get its turn. Retry after the time in Retry-After.',
   retryAfterMs: 1_000,
 };
 const NO_ROOM_FOR_VALUES: Problem = {

@@ -96,6 +96,7 @@ export class ObjectHandler {
     const clientContext = this.options.service.verifyContext(key, token);
     const bytesMax = SIBLINGS_RESPONSE_BYTES_MAX;
     const found = await this.options.service.get({
+      client: request,
       key,
       quorum,
       clientContext,
@@ -130,6 +131,7 @@ export class ObjectHandler {
     const latest = buckets.cachedRulesFor(key) ?? (await this.rulesFor(request, key, 'write'));
     if (latest.isLastWriteWins) clock.check();
     const result = await service.write({
+      client: request,
       principal: head.principal,
       key,
       quorum: afterWait(head.quorum, latest),
@@ -144,7 +146,7 @@ export class ObjectHandler {
       returnValue: head.returnValue,
       bytesMax: SIBLINGS_RESPONSE_BYTES_MAX,
       reconcile: latest.reconcile,
-      mayOverwrite: latest.mayOverwrite,
+      mayOverwrite: () => buckets.mayOverwrite(key),
       replaces: head.replaces,
       isRetry: head.replaces && isRetry(request),
       reports: head.reports,
@@ -169,6 +171,7 @@ export class ObjectHandler {
     const head = this.parseWriteHead(request, key, rules);
     const result = await service.write({
       ...head,
+      client: request,
       method: 'DELETE',
       body: undefined,
       ttlSeconds: undefined,
@@ -192,7 +195,14 @@ export class ObjectHandler {
     if (writeCondition(request) !== undefined)
       throw invalidParameter('condition', 'A touch of an ordinary key takes no If-Match or If-None-Match.');
     const reports = isExplained ? [] : undefined;
-    const result = await service.touch({ key, quorum, ttlSeconds: ttlOfTouch(request), reconcile, reports });
+    const result = await service.touch({
+      client: request,
+      key,
+      quorum,
+      ttlSeconds: ttlOfTouch(request),
+      reconcile,
+      reports,
+    });
     return withExplanation(request, reports, this.respond(request, key, result));
   }
 

@@ -23,7 +23,7 @@ export async function getHolder(service: AtomicService, request: HttpRequest): P
   // This validates the query for `withWait`.
   lockWaitSeconds(request.query);
   const conditions = readConditions(request);
-  const read = await service.get({ key: atomicKeyOf(name), timeoutMs: TIMEOUT_MS_DEFAULT });
+  const read = await service.get({ client: request, key: atomicKeyOf(name), timeoutMs: TIMEOUT_MS_DEFAULT });
   if (read.kind === 'failed') return { problem: filterReports(request, name, read.problem), headers: {} };
   if (read.kind === 'absent') return { problem: NO_HOLDER, headers: {} };
   const { part } = read;

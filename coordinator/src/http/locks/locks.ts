@@ -13,7 +13,7 @@ import { PLACE_MS } from '../../core/locks/queue.ts';
 import { HEARTBEAT_MS } from '../../core/watch/contract.ts';
 import { atomicProblemOf } from '../../service/atomic-problems.ts';
 import { problemWithoutClock } from '../../service/clock-unknown.ts';
-import type { CoordinatorPort, LockCall } from '../../service/port.ts';
+import type { Client, CoordinatorPort, LockCall } from '../../service/port.ts';
 import { invalidParameter, type Problem, Refused, withOutcome } from '../../service/problems.ts';
 import { checkedIdempotency, digest8 } from '../../service/write-id.ts';
 import { atomicKeyOf, bucketOf, keyInPath } from '../parse/key-path.ts';
@@ -31,6 +31,8 @@ export interface LockHandlerOptions {
 }
 
 interface LockName {
+  /** Who asks for it. */
+  readonly client: Client;
   readonly bucket: string;
   readonly key: string;
   readonly stored: FullKey;
@@ -107,7 +109,9 @@ export class LockHandler {
     let close: (() => void) | undefined;
     try {
       if (watches.isClosing) throw new Refused(RESUME_ELSEWHERE);
-      close = watches.admit(request, 'wait', (problem = RESUME_ELSEWHERE) => end(new Refused(problem), true));
+      close = watches.admit(request, name.bucket, 'wait', (problem = RESUME_ELSEWHERE) =>
+        end(new Refused(problem), true),
+      );
     } catch (error) {
       // A request that may not wait can still have a free lock.
       ending = error;
@@ -141,10 +145,10 @@ export class LockHandler {
     return (await this.begin(name, action).response).result;
   }
 
-  private begin({ stored }: LockName, action: LockAction): LockCall {
+  private begin({ client, stored }: LockName, action: LockAction): LockCall {
     const { port, watches } = this.options;
     const atMs = watches.nowMs;
-    if (atMs !== undefined) return port.lock({ key: stored, action, atMs });
+    if (atMs !== undefined) return port.lock({ key: stored, action, atMs }, client);
     throw new Refused(
       problemWithoutClock(port.cluster, 'write', majorityOf(port.cluster.replicas), 'owners'),
     );
@@ -159,7 +163,7 @@ function nameOf(request: HttpRequest): LockName {
   const key = Buffer.from(splitKey(stored).key).toString();
   if (isQueueKey(stored))
     throw invalidParameter('key', `Keys that begin with "${LOCK_QUEUE_PREFIX}" hold the queues of locks.`);
-  return { bucket, key, stored };
+  return { client: request, bucket, key, stored };
 }
 
 function authorize({ principal }: HttpRequest, bucket: string): void {

@@ -1,6 +1,7 @@
 import type { IncomingMessage } from '../../node/builtins.ts';
 import type { Admission } from '../../core/admission/admission.ts';
-import { BudgetShare } from '../../core/admission/byte-budget.ts';
+import { BudgetShare } from '../../core/admission/budget.ts';
+import type { Tenant } from '../../core/admission/tenant.ts';
 import { ByteAccumulator, NO_PREFIX } from './byte-accumulator.ts';
 import { Refused } from '../../service/problems.ts';
 
@@ -32,8 +33,8 @@ export class BodyReader {
   }
 
   /** Returns a budget share for one request, which holds it until the response is ready. */
-  share(): BudgetShare {
-    return new BudgetShare(this.admission.bodies);
+  share(tenant: Tenant): BudgetShare {
+    return new BudgetShare(this.admission.bodies, tenant);
   }
 
   /**

@@ -7,7 +7,7 @@ import { batchBytesMax } from '../../service/limits.ts';
 import type { ObjectService } from '../../service/object-service.ts';
 import { Refused } from '../../service/problems.ts';
 import { atomicJson } from '../atomic/atomic-key-space.ts';
-import { valueJson } from '../kv/batch.ts';
+import { valueJson } from '../kv/sibling-json.ts';
 
 /** Encodes a server-sent event. An empty `id` makes the client forget the last one. */
 export function encodeEvent<Name extends keyof WatchEventData>(

@@ -1,5 +1,7 @@
 import { isQueueKey } from '@circlet/shared/atomic/lock-format.ts';
 import type { Authenticator } from '../../auth/authenticator.ts';
+import { Budget } from '../../core/admission/budget.ts';
+import { isSameTenant, type Tenant } from '../../core/admission/tenant.ts';
 import type { WatchBatch, WatchRequest } from '../../core/watch/contract.ts';
 import { problemWithoutClock } from '../../service/clock-unknown.ts';
 import { busOutage } from '../../service/outage.ts';
@@ -53,14 +55,14 @@ export interface OpenWatch {
  */
 export class OpenWatches {
   private readonly options: OpenWatchesOptions;
-  /** The function that closes each open watch. */
-  private readonly closers = new Set<Closer>();
-  private readonly byPrincipal = new Map<string, Set<Closer>>();
+  /** The function that closes each open watch, in the order of their admission. */
+  private readonly closers = new Map<Closer, Tenant>();
+  private readonly held = new Budget(Number.POSITIVE_INFINITY);
 
   constructor(options: OpenWatchesOptions) {
     this.options = options;
     options.closing?.addEventListener('abort', () => {
-      for (const close of this.closers) close();
+      for (const close of this.closers.keys()) close();
     });
   }
 
@@ -76,7 +78,7 @@ export class OpenWatches {
     const atMs = this.nowMs;
     if (atMs === undefined) throw new Refused(problemWithoutClock(port.cluster, 'get', 1, 'owners'));
     let ending: Problem | undefined;
-    const close = this.admit(request, kind, (problem) => {
+    const close = this.admit(request, target.bucket, kind, (problem) => {
       ending = problem;
       watch.close();
     });
@@ -103,20 +105,18 @@ export class OpenWatches {
   }
 
   /** Counts a request against the limit, or throws Refused. The result, a shutdown or a lack of room calls `onClose`, once. */
-  admit(request: HttpRequest, kind: WatchKind, onClose: Closer): Closer {
+  admit(request: HttpRequest, bucket: string, kind: WatchKind, onClose: Closer): Closer {
     const { watchesMax, metrics } = this.options;
-    const { name } = request.principal;
-    const own = this.byPrincipal.get(name) ?? new Set();
-    if (this.closers.size >= watchesMax) this.makeRoom(own.size);
+    const tenant = { caller: request.principal.name, bucket };
+    if (this.closers.size >= watchesMax) this.makeRoom(tenant);
     const close: Closer = (problem) => {
       if (!this.closers.delete(close)) return;
-      own.delete(close);
-      if (own.size === 0) this.byPrincipal.delete(name);
+      this.held.add(tenant, -1);
       metrics.open[kind]--;
       onClose(problem);
     };
-    this.closers.add(close);
-    this.byPrincipal.set(name, own.add(close));
+    this.closers.set(close, tenant);
+    this.held.add(tenant, 1);
     metrics.open[kind]++;
     return close;
   }
@@ -128,13 +128,15 @@ export class OpenWatches {
       request.principal = await authenticator.authenticate(request.header('authorization'), 'again');
   }
 
-  /** Ends the newest watch of the principal that has the most, so that one token cannot keep all others out. */
-  private makeRoom(ownCount: number): void {
-    let most = new Set<Closer>();
-    for (const each of this.byPrincipal.values()) if (each.size > most.size) most = each;
-    // With a difference of one, the two would take the place from each other in turn.
-    if (most.size < ownCount + 2) throw new Refused(TOO_MANY_WATCHES);
-    [...most].at(-1)?.(TOO_MANY_WATCHES);
+  /** Ends the newest watch of the tenant that has the most, so that one token or bucket cannot keep all others out. */
+  private makeRoom(own: Tenant): void {
+    const { held } = this;
+    const most = held.heaviest;
+    const lead =
+      most.caller === own.caller ? held.of(most) - held.of(own) : held.ofCaller(most) - held.ofCaller(own);
+    // With a lead of one, the two would take the place from each other in turn.
+    if (lead < 2) throw new Refused(TOO_MANY_WATCHES);
+    [...this.closers].findLast(([, tenant]) => isSameTenant(tenant, most))?.[0](TOO_MANY_WATCHES);
   }
 
   get nowMs(): number | undefined {

@@ -227,6 +227,13 @@ describe('the bounds of watches', () => {
     expect(port.watches.map(({ isClosed }) => isClosed)).toEqual([false, false, true, false]);
   });
 
+  it('without tokens, a bucket that has all watches loses its newest to another bucket', async () => {
+    const { url, port } = await start({ limits: { watches: 2 } });
+    for (const bucket of 'aab') await openStream(url(`watch/kv/${bucket}?key=k`));
+    await expect(openStream(url('watch/kv/a?key=k'))).rejects.toThrow('429');
+    expect(port.watches.map(({ isClosed }) => isClosed)).toEqual([false, true, false]);
+  });
+
   it('streams and waits share a limit, and a client that disconnects frees its place', async () => {
     const { url, watch, metrics } = await start({ limits: { watches: 2 } });
     const stream = await openStream(url('watch/kv/b'));

@@ -62,8 +62,7 @@ const NO_RULES: BucketRules = {
 /** After this age, the next request refreshes the cache in the background. */
 const REFRESH_MS = 2_000;
 /**
- * After this age, requests wait for the refresh. A change must apply within five seconds, and a put may use
- * one of them.
+ * After this age, requests wait for the refresh. A change must apply within five seconds.
  */
 const STALE_MS = 4_000;
 /** The delay before a failed refresh is retried. */
@@ -142,6 +141,11 @@ export class Buckets {
   /** Whether a majority has confirmed the cache so recently that it has every change that must apply by now. */
   private get isConfirmed(): boolean {
     return this.options.monotonicMs() - this.lastMajorityReadMs <= STALE_MS;
+  }
+
+  /** Returns whether a put may replace unread values at this moment. */
+  mayOverwrite(key: FullKey): boolean {
+    return this.lookUp(key).mayOverwrite;
   }
 
   private lookUp(key: FullKey): BucketRules {

@@ -49,6 +49,7 @@ export class StoredRegistry {
   async read(timeoutMs: number, downAfterMs?: number): Promise<RegistryRead> {
     const { service } = this.options;
     const result = await service.get({
+      client: undefined,
       key: REGISTRY_KEY,
       quorum: this.quorum(timeoutMs, downAfterMs),
       clientContext: undefined,
@@ -76,6 +77,7 @@ export class StoredRegistry {
   ): Promise<void> {
     const value = encodeRegistry(registry);
     const result = await this.options.service.write({
+      client: undefined,
       principal: 'circlet',
       key: REGISTRY_KEY,
       quorum: this.quorum(timeoutMs, undefined),

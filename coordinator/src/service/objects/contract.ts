@@ -5,12 +5,14 @@ import type { OperationReport } from '../../core/rpc/report.ts';
 import type { Condition, Quorum, WriteRemarks } from '../../core/client.ts';
 import type { WriteNumbers } from '../../core/write/write-numbers.ts';
 import type { Expiry } from '../part.ts';
-import type { CoordinatorPort } from '../port.ts';
+import type { Client, CoordinatorPort } from '../port.ts';
 import type { Problem } from '../problems.ts';
 import type { Presenter, Representation } from '../representation.ts';
 import type { Idempotency } from '../write-id.ts';
 
 export interface Explainable {
+  /** Undefined for the coordinator's own request. */
+  readonly client: Client | undefined;
   /** If set, receives a report of each read and write that the request needed (`explain=1`). */
   readonly reports?: OperationReport[] | undefined;
 }
@@ -51,11 +53,8 @@ export interface ObjectWrite extends Explainable {
   readonly returnValue: boolean;
   readonly bytesMax: number;
   readonly reconcile: Resolution | undefined;
-  /**
-   * The bucket is currently known to be `lww`, so a put without a context or condition may replace unread
-   * values.
-   */
-  readonly mayOverwrite?: boolean;
+  /** Returns whether the bucket is known to be `lww` right now, so that a put without a context may replace unread values. */
+  readonly mayOverwrite?: () => boolean;
   /** The put replaces whatever the coordinator can read. It has no context. */
   readonly replaces?: boolean | undefined;
   /** The client says that an earlier attempt has an unknown outcome. */

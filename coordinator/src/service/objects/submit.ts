@@ -11,7 +11,7 @@ import type { Explainable, ObjectResult, ObjectServiceOptions } from './contract
 export async function submit(
   options: ObjectServiceOptions,
   request: Submission,
-  { reports }: Explainable,
+  { client, reports }: Explainable,
 ): Promise<ClientResponse> {
   try {
     const { port, isForRegistry } = options;
@@ -20,6 +20,7 @@ export async function submit(
       isExplained || isForRegistry
         ? { ...request, ...(isExplained && { isExplained }), ...(isForRegistry && { isForRegistry }) }
         : request,
+      client,
     );
     reports?.push(...(response.reports ?? []));
     return response;

@@ -35,7 +35,7 @@ export async function writeObject(options: ObjectServiceOptions, write: ObjectWr
     replace: write.replaces === true ? { marker, isRetry: write.isRetry === true } : undefined,
     keepsTtl: write.keepsTtl === true,
     isLww,
-    mayOverwrite: write.mayOverwrite === true,
+    mayOverwrite: write.mayOverwrite ?? (() => false),
   });
   // All attempts with one Idempotency-Key share an id, except that each attempt at a replace needs its own (rule 43).
   const shared = writeKind.kind === 'replace' ? undefined : marker;

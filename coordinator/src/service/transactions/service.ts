@@ -19,7 +19,7 @@ import {
   fingerprintOf,
 } from '../atomic-service.ts';
 import { problemWithoutClock } from '../clock-unknown.ts';
-import type { CoordinatorPort } from '../port.ts';
+import type { Client, CoordinatorPort } from '../port.ts';
 import { type Problem, Refused } from '../problems.ts';
 import { digest8 } from '../write-id.ts';
 import { SNAPSHOT_TOO_LARGE, snapshotProblemOf, transactionProblemOf } from './problems.ts';
@@ -34,6 +34,7 @@ export interface Operation {
 }
 
 export interface Timing {
+  readonly client: Client;
   readonly timeoutMs: number;
   readonly isExplained: boolean;
 }
@@ -77,13 +78,16 @@ export class TransactionService {
     const operations = given.map(coreOperationOf);
     const identity = identityOf(head, given);
     const atMs = this.nowMs('write');
-    const response = await this.options.port.transaction({
-      operations,
-      identity,
-      atMs,
-      timeoutMs,
-      isExplained,
-    });
+    const response = await this.options.port.transaction(
+      {
+        operations,
+        identity,
+        atMs,
+        timeoutMs,
+        isExplained,
+      },
+      head.client,
+    );
     const { result } = response;
     if (result.kind === 'committed') return { ...response, result };
     const problem = transactionProblemOf(result, operations, identity);
@@ -91,13 +95,16 @@ export class TransactionService {
   }
 
   /** A key may be named more than once. */
-  async snapshot({ timeoutMs, isExplained }: Timing, named: readonly FullKey[]): Promise<Reported<Read>> {
+  async snapshot(
+    { client, timeoutMs, isExplained }: Timing,
+    named: readonly FullKey[],
+  ): Promise<Reported<Read>> {
     const { port, atomic } = this.options;
     const ids = named.map((key) => latin1(key));
     const distinct = [...new Set(ids)];
     const keys = named.filter((key, index) => ids.indexOf(latin1(key)) === index);
     const atMs = this.nowMs('get');
-    const response = await port.snapshot({ keys, atMs, timeoutMs, isExplained });
+    const response = await port.snapshot({ keys, atMs, timeoutMs, isExplained }, client);
     const { result } = response;
     if (result.kind === 'failed') {
       const blamed = distinct[result.operation ?? -1];

@@ -28,6 +28,8 @@ export const heartbeat = withTail(
   {
     /** What a coordinator understands (`peer.ts`). */
     capabilities: { tag: 192, schema: varint },
+    /** The weight of the recent requests of the coordinator's quietest tenant, if it has any (rule 58). */
+    quietest: { tag: 193, schema: varint },
   },
 );
 
@@ -90,6 +92,10 @@ export const heartbeatAck = withTail(
     earlierCoordinators: { tag: 195, schema: list(nodeName, CHANGED_MAX) },
     /** Goes with `lastBackups`. */
     backupAttempts: { tag: 196, schema: backupAttempts },
+    /** The least `quietest` in the heartbeats of the node's other coordinators. */
+    quietest: { tag: 197, schema: varint },
+    /** How long even a small commit takes, rounded. It is 0 on a disk that syncs within a millisecond. */
+    syncMs: { tag: 198, schema: varint },
   },
 );
 

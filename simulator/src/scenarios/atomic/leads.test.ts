@@ -27,9 +27,9 @@ describe('the lead of an atomic key (rule 31)', () => {
     const atomic = new AtomicStory();
     atomic.written('p', put(0));
     const votes = atomic.world.tap({ kind: 'vote' }, 'hold');
-    const calls = Array.from({ length: 64 }, (_, i) => atomic.send(i % 2 === 0 ? 'p' : 'q', increment()));
+    const calls = Array.from({ length: 16 }, (_, i) => atomic.send(i % 2 === 0 ? 'p' : 'q', increment()));
     atomic.world.run(100);
-    expect(atomic.holds(atomic.A)).toBe(64);
+    expect(atomic.holds(atomic.A)).toBe(16);
     expect(calls.filter(({ result }) => result !== undefined)).toEqual([]);
     votes.release();
     expect(new Set(calls.map((call) => nameOf(atomic.result(call))))).toEqual(new Set(['written']));

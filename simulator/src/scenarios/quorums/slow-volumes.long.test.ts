@@ -1,6 +1,7 @@
 // Clients send more writes than the nodes' volumes can take. The excess must get 429, which promises that nothing was
 // written, while the volumes stay busy with useful work and every node answers its probes.
 
+import { TIMEOUT_MS_DEFAULT } from '@circlet/shared/protocol/limits.ts';
 import { expect, it } from 'vitest';
 import { Story } from '../story.ts';
 import { SteadyLoad, type WriteKind } from './steady-load.ts';
@@ -47,7 +48,7 @@ it.each<[WriteKind, string, number[], number, number]>([
     const { written, harm, repeated, slowestMs } = overload(kind, iops, rate);
     expect(harm).toEqual({ failures: {}, suspicions: 0, unusable: 0 });
     expect((written / WRITES) * rate).toBeGreaterThan(0.9 * capacity);
-    expect(slowestMs).toBeLessThan(3_000);
+    expect(slowestMs).toBeLessThan(TIMEOUT_MS_DEFAULT);
     expect(repeated).toBeLessThan(0.02 * written);
   },
 );

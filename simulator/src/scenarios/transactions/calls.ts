@@ -27,7 +27,12 @@ export function submit(
   {
     writer,
     ...times
-  }: { readonly writer: Writer | undefined; readonly atMs: number; readonly timeoutMs: number },
+  }: {
+    readonly caller?: string | undefined;
+    readonly writer: Writer | undefined;
+    readonly atMs: number;
+    readonly timeoutMs: number;
+  },
   done: (result: Result) => void,
 ): void {
   if (commands.every(({ command }) => command === undefined)) {

@@ -116,6 +116,7 @@ export class StoragePod extends Pod {
         receiptMs: options.receiptMs,
         journalKeysMax: options.journalKeysMax,
         scanKeysMax: options.scanKeysMax,
+        syncMs: () => this.host?.syncMs ?? 0,
         version: '0.0.0',
       });
       return this.node;

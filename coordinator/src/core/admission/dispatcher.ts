@@ -1,0 +1,273 @@
+import type { FullKey } from '@circlet/shared/ring/key.ts';
+import { positionOf, prefixOf, vnodeOf } from '@circlet/shared/ring/position.ts';
+import { must } from '@circlet/shared/assert.ts';
+import { contended, type Failure, overloaded } from '../client.ts';
+import type { ClusterState } from '../cluster/cluster-state.ts';
+import type { Work } from '../cluster/node-window.ts';
+import type { Cycle } from '../cycle.ts';
+import { callback, Failed, type Flow } from '../flow/flow.ts';
+import type { Scheduler } from '../flow/scheduler.ts';
+import { Activity } from './activity.ts';
+import type { Admission, Ticket } from './admission.ts';
+import { type NodeNeeds, NodeGates } from './node-gates.ts';
+import { Semaphores } from './semaphores.ts';
+import { isSameTenant, type Tenant } from './tenant.ts';
+import type { WaitCause } from './waited.ts';
+
+/** What a request asks of the cluster. */
+export interface Needs {
+  readonly kind: 'read' | 'write' | 'transaction' | 'lock' | 'listing';
+  /** For several keys: the busiest. For a listing: any. */
+  readonly key: FullKey;
+  /** How many of the key's owners it needs. */
+  readonly owners: number;
+  /** See `costs.ts`. */
+  readonly weight: number;
+  /** How much of that weight reaches the nodes at once, after the request's first message. */
+  readonly following: number;
+  readonly timeoutMs: number;
+  /** By the monotonic clock. */
+  readonly deadlineMs: number;
+}
+
+export interface WaitTerms {
+  readonly cause: WaitCause;
+  /** By the monotonic clock. */
+  readonly untilMs: number;
+  /** What the request gets if it is refused. */
+  readonly failure: Failure;
+}
+
+interface Wait extends Omit<WaitTerms, 'failure'> {
+  readonly ticket: Ticket;
+  readonly sinceMs: number;
+  refuse(): void;
+}
+
+/** A new atomic key passes a node's queue four times, and each may be longer than it should. */
+const QUEUES_PER_REQUEST = 6;
+const RUNNING_MS_MIN = 200;
+/** Waits that end within this time of each other are refused together. */
+const EXPIRY_SLACK = 0.02;
+/** Beyond this part of the places, none goes to a request that would only wait for absent owners. */
+const STALLED_SHARE = 3 / 4;
+/**
+ * The requests that may run for one key. More would fill its owners' queues, and make each other slower: concurrent writes
+ * leave siblings, and each needs a receipt.
+ */
+const RUNNING_PER_KEY = { read: 256, write: 8, transaction: 128 };
+/** The writes of a key share commits, so slow ones must take more, or a burst would not be served in time. */
+const WRITES_PER_COMMIT_MS = 4;
+/** A write takes about three commits. More of them run for as long as that does not make each twice as slow. */
+const KEY_QUEUE_COMMITS = 6;
+/** A flood that begins between two ticks is noticed after this weight, and again each time that doubles. */
+const ONSET_WEIGHT = 64;
+/** Bounds the memory of the large pages that are being listed, at about 160,000 keys. */
+const LISTED_WEIGHT_MAX = 1_600;
+
+/**
+ * Decides when an admitted request goes to the nodes (rule 58). It waits twice, each time in a `FairQueue`:
+ *
+ *    admitted --its key has room--> --its owners have room--> running
+ *
+ * A request that waits has sent nothing, so it can be refused with nothing applied. That happens when its time is up, when
+ * its client has gone, and when the places run out and its tenant holds most.
+ */
+export class Dispatcher {
+  readonly activity = new Activity();
+  readonly nodes: NodeGates;
+  private readonly cycle: Cycle;
+  private readonly scheduler: Scheduler;
+  private readonly cluster: ClusterState;
+  private readonly admission: Admission;
+  private readonly semaphores = {
+    read: new Semaphores(RUNNING_PER_KEY.read),
+    write: new Semaphores(RUNNING_PER_KEY.write),
+    transaction: new Semaphores(RUNNING_PER_KEY.transaction),
+    listing: new Semaphores(LISTED_WEIGHT_MAX),
+  };
+  /** In the order in which they began. */
+  private readonly waits: Wait[] = [];
+  /** Saves a search for whom to refuse after each event. */
+  private mayBeOverLimit = false;
+  private expiryMs = Number.POSITIVE_INFINITY;
+  private weightSinceTick = 0;
+  private resizeAtWeight = ONSET_WEIGHT;
+
+  constructor(cycle: Cycle, scheduler: Scheduler, cluster: ClusterState, admission: Admission) {
+    this.cycle = cycle;
+    this.scheduler = scheduler;
+    this.cluster = cluster;
+    this.admission = admission;
+    this.nodes = new NodeGates(cycle, cluster);
+  }
+
+  /** Waits until it is the request's turn, or fails with `overloaded`. */
+  *dispatch(ticket: Ticket, needs: Needs): Flow<void> {
+    if (ticket.isExempt) return;
+    const { kind, key, owners, weight, following, timeoutMs } = needs;
+    const { tenant } = ticket;
+    const work = WORK[kind];
+    const outcome = work === 'write' ? 'none' : undefined;
+
+    const position = positionOf(key);
+    const { vnodes } = must(this.cluster.ring, 'requests are admitted only once a topology is known');
+    const vnode = kind === 'listing' ? ticket.id % vnodes : vnodeOf(position, vnodes);
+    this.record(tenant, weight);
+    this.mayBeOverLimit = true;
+    if (this.isCrowded(ticket) && this.nodes.wouldWaitForOwners(vnode, owners, timeoutMs))
+      throw this.refusal(overloaded(outcome));
+
+    // A lock runs one operation at a time by itself, and the places bound the memory of small pages.
+    if (kind !== 'lock' && (kind !== 'listing' || weight > 1)) {
+      const semaphores = this.semaphores[kind];
+      const [number, units] = kind === 'listing' ? [0, weight] : [prefixOf(position), 1];
+      const hold = (): void =>
+        void ticket.onRelease.push(() => semaphores.release(number, units, this.cycle.nowMs));
+      if (semaphores.tryAcquire(number, units)) hold();
+      else {
+        const cause = kind === 'listing' ? 'nodes' : 'key';
+        const failure = kind === 'transaction' ? contended('none') : overloaded(outcome, cause === 'key');
+        yield* this.wait(
+          ticket,
+          { cause, untilMs: lastStartMs(needs, semaphores.queueMs), failure },
+          (start) => semaphores.enqueue(number, { tenant, weight: units, start: () => (hold(), start()) }),
+        );
+      }
+    }
+
+    const ofNodes: NodeNeeds = { work, vnode, owners, following };
+    const full = this.nodes.tryPass(ticket, weight, ofNodes);
+    if (full === undefined) return;
+    if (work === 'write') this.cycle.log('debug', 'write_window_full');
+    yield* this.wait(
+      ticket,
+      { cause: 'nodes', untilMs: lastStartMs(needs, full.queueMs), failure: overloaded(outcome) },
+      (start) => this.nodes.enqueue(full, { ticket, tenant, weight, needs: ofNodes, start }),
+    );
+  }
+
+  /**
+   * Waits in a queue, where the request can be refused. `enqueue` joins the queue, which calls `start` later, and returns the
+   * function that leaves it.
+   */
+  wait(ticket: Ticket, terms: WaitTerms, enqueue: (start: () => void) => () => void): Flow<void> {
+    const { admission, cycle, waits } = this;
+    return callback<void>((done) => {
+      const sinceMs = cycle.nowMs;
+      const end = (result: Failed | undefined): void => {
+        waits.splice(waits.indexOf(wait), 1);
+        admission.waiting -= ticket.places;
+        cycle.respond(ticket.id, { kind: 'waited', cause: terms.cause, sinceMs, ms: cycle.nowMs - sinceMs });
+        done(result);
+      };
+      const leave = enqueue(() => end(undefined));
+      const refuse = (): void => {
+        leave();
+        end(this.refusal(terms.failure));
+      };
+      const wait = { ticket, cause: terms.cause, sinceMs, untilMs: terms.untilMs, refuse };
+      waits.push(wait);
+      admission.waiting += ticket.places;
+      this.mayBeOverLimit = true;
+      this.scheduleExpiry(terms.untilMs);
+    });
+  }
+
+  /** Refuses or starts one waiting request, and returns whether it did. Run the flows after each, and until it returns false. */
+  advance(): boolean {
+    if (this.waits.length === 0) return false;
+    const victim = this.mayBeOverLimit ? this.victim() : undefined;
+    this.mayBeOverLimit = victim !== undefined;
+    victim?.refuse();
+    return victim !== undefined || this.nodes.startNext();
+  }
+
+  /** Gives up the place of a request whose client has gone, if it still waits. */
+  cancel(id: number): void {
+    this.waits.find(({ ticket }) => ticket.id === id)?.refuse();
+  }
+
+  tick(): void {
+    this.weightSinceTick = 0;
+    this.resize();
+  }
+
+  private record(tenant: Tenant, weight: number): void {
+    this.activity.record(tenant, weight);
+    this.weightSinceTick += weight;
+    if (this.weightSinceTick >= this.resizeAtWeight) this.resize();
+  }
+
+  private resize(): void {
+    this.resizeAtWeight = Math.max(ONSET_WEIGHT, 2 * this.weightSinceTick);
+    this.activity.update(this.cycle.nowMs);
+    this.nodes.resize(this.activity);
+    const { write } = this.semaphores;
+    const commitMs = this.nodes.slowestCommitMs;
+    write.size = Math.max(RUNNING_PER_KEY.write, WRITES_PER_COMMIT_MS * commitMs);
+    write.queueMs = KEY_QUEUE_COMMITS * commitMs;
+  }
+
+  /**
+   * Returns the request to refuse while the places exceed their limit: the newest of the tenant that holds most. One that
+   * waits for a key goes first, so that a busy key cannot fill its own bucket's share.
+   */
+  private victim(): Wait | undefined {
+    const { waits } = this;
+    const { places } = this.admission;
+    if (places.used <= places.max) return undefined;
+    const { heaviest } = places;
+    const isHeaviest = ({ ticket }: Wait): boolean => isSameTenant(ticket.tenant, heaviest);
+    const newest =
+      waits.findLast((wait) => wait.cause !== 'nodes' && isHeaviest(wait)) ?? waits.findLast(isHeaviest);
+    // All requests of the heaviest may be running. The others then have only the reserve.
+    if (newest === undefined) return waits.findLast(({ ticket }) => !places.fits(ticket.tenant, 0));
+    return places.fits(newest.ticket.tenant, 0) ? undefined : newest;
+  }
+
+  /** A request that waits for absent owners cannot be refused any more, and keeps its places for seconds. */
+  private isCrowded({ tenant, places: own }: Ticket): boolean {
+    const { places } = this.admission;
+    return !places.fits(tenant, own, places.used - own, STALLED_SHARE * places.max);
+  }
+
+  private refusal(failure: Failure): Failed {
+    this.cycle.log('debug', 'request_refused_overloaded');
+    return new Failed(failure);
+  }
+
+  /** One timer serves all waits, because most end long before their time. */
+  private scheduleExpiry(atMs: number): void {
+    if (atMs >= this.expiryMs) return;
+    this.expiryMs = atMs;
+    this.scheduler.after(atMs - this.cycle.nowMs, () => {
+      if (this.expiryMs === atMs) this.expire(Math.max(atMs, this.cycle.nowMs));
+    });
+  }
+
+  private expire(nowMs: number): void {
+    this.expiryMs = Number.POSITIVE_INFINITY;
+    const isDue = ({ sinceMs, untilMs }: Wait): boolean =>
+      untilMs - EXPIRY_SLACK * (untilMs - sinceMs) <= nowMs;
+    // A refusal can start the next in its queue.
+    for (const wait of this.waits.filter(isDue)) if (this.waits.includes(wait)) wait.refuse();
+    this.scheduleExpiry(this.waits.reduce((first, { untilMs }) => Math.min(first, untilMs), Infinity));
+  }
+}
+
+/** A request that is started too late would time out with an unknown outcome. It gets a fifth to half of its timeout to run. */
+function lastStartMs({ deadlineMs, timeoutMs }: Needs, queueMs: number): number {
+  return (
+    deadlineMs -
+    Math.min(timeoutMs / 2, Math.max(timeoutMs / 5, RUNNING_MS_MIN, QUEUES_PER_REQUEST * queueMs))
+  );
+}
+
+const WORK: Readonly<Record<Needs['kind'], Work>> = {
+  read: 'read',
+  write: 'write',
+  transaction: 'write',
+  lock: 'write',
+  listing: 'list',
+};

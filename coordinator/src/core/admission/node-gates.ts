@@ -1,0 +1,180 @@
+import { downAfterFor } from '../cluster/absence.ts';
+import type { ClusterState } from '../cluster/cluster-state.ts';
+import type { NodeView } from '../cluster/node-view.ts';
+import { LONG_QUEUE_MS, type NodeWindow, type Work } from '../cluster/node-window.ts';
+import type { Cycle } from '../cycle.ts';
+import type { Activity } from './activity.ts';
+import type { Ticket } from './admission.ts';
+import { FairQueue, type Weighed } from './fair-queue.ts';
+
+/** What a request needs of the nodes. */
+export interface NodeNeeds {
+  readonly work: Work;
+  readonly vnode: number;
+  /** How many of the vnode's owners must have room. */
+  readonly owners: number;
+  /** How many more requests each of them will get after the first, as far as they follow at once. */
+  readonly following: number;
+}
+
+export interface NodeWaiter extends Weighed {
+  readonly ticket: Ticket;
+  readonly needs: NodeNeeds;
+  start(): void;
+}
+
+interface Gate {
+  readonly queue: FairQueue<NodeWaiter>;
+  /** The weight of the requests that have waited here, and are running. */
+  running: number;
+  /** The weight of the requests that have passed the queue, and are running. */
+  passed: number;
+}
+
+/** The shortest queue at a shared node. A shorter one would make commits so small that much throughput is lost. */
+const SHORT_QUEUE_MS = 5;
+/** A lead and then a copy each wait for the commit in progress and for their own. A shorter queue would starve the node. */
+const SHORT_QUEUE_COMMITS = 4;
+const SHORT_QUEUE_ROUND_TRIPS = 2.5;
+/** Each list request loads many rows, and a page that times out may lack keys. So their queue is never long. */
+const LIST_QUEUE_MS = 50;
+/**
+ * So much may run even while the window stays full. It can be full of requests that never waited for it, such as the copies
+ * for a lagging third owner, or of requests that NATS has lost.
+ */
+const RUNNING_MIN = 4;
+
+/** So much may pass a queue in which its tenant has nothing. Its turn would be next, but may be a whole commit away. */
+const PASSED_MAX = 4;
+
+/**
+ * Keeps requests in the coordinator while their owners' windows are full (rule 58). A request waits at one of those owners,
+ * so that a slow node holds up only the requests that need it. An owner that hangs or is down has no window: a request that
+ * needs it goes on, and waits for it in its operation.
+ */
+export class NodeGates {
+  /** How long a write takes at the slowest node, if it need not queue. */
+  slowestCommitMs = 0;
+  isAnyShared = false;
+  private readonly cycle: Cycle;
+  private readonly cluster: ClusterState;
+  private readonly gates = new Map<NodeWindow, Gate>();
+  /** The gates that have waiters, in the order of their turns. */
+  private readonly busy = new Set<Gate>();
+
+  constructor(cycle: Cycle, cluster: ClusterState) {
+    this.cycle = cycle;
+    this.cluster = cluster;
+  }
+
+  /** Returns the window for which a request must wait, or else lets it pass. */
+  tryPass(ticket: Ticket, weight: number, needs: NodeNeeds): NodeWindow | undefined {
+    const full = this.fullWindow(needs);
+    if (full !== undefined) {
+      const gate = this.gates.get(full);
+      if (
+        gate === undefined ||
+        gate.queue.size === 0 ||
+        gate.queue.firstOf(ticket.tenant) !== undefined ||
+        gate.passed + weight > PASSED_MAX
+      )
+        return full;
+      gate.passed += weight;
+      ticket.onRelease.push(() => (gate.passed -= weight));
+    }
+    this.expect(needs, 0);
+    return undefined;
+  }
+
+  /** Returns the function that takes the waiter out of its queue again. */
+  enqueue(window: NodeWindow, waiter: NodeWaiter): () => void {
+    const gate = this.gates.get(window) ?? { queue: new FairQueue(), running: 0, passed: 0 };
+    this.gates.set(window, gate);
+    gate.queue.add(waiter);
+    this.busy.add(gate);
+    return () => {
+      gate.queue.remove(waiter);
+      if (gate.queue.size === 0) this.busy.delete(gate);
+    };
+  }
+
+  /** Starts one waiter, if any can start. Only its messages show how much room is left for the next. */
+  startNext(): boolean {
+    for (const gate of this.busy) {
+      const waiter = gate.queue.next;
+      if (waiter === undefined) continue;
+      if (gate.running >= RUNNING_MIN && this.fullWindow(waiter.needs) !== undefined) continue;
+      gate.queue.serve(waiter);
+      this.busy.delete(gate);
+      if (gate.queue.size > 0) this.busy.add(gate);
+      gate.running += waiter.weight;
+      waiter.ticket.onRelease.push(() => (gate.running -= waiter.weight));
+      this.expect(waiter.needs, waiter.needs.work === 'write' ? 1 : 0);
+      waiter.start();
+      return true;
+    }
+    return false;
+  }
+
+  /** Sets how long the queues at each node may be. */
+  resize(activity: Activity): void {
+    for (const [window, { queue, running, passed }] of this.gates)
+      if (queue.size + running + passed === 0) this.gates.delete(window);
+    this.slowestCommitMs = 0;
+    this.isAnyShared = false;
+    for (const { windows, status, clock } of this.cluster.members) {
+      const { syncMs, quietest } = status.lastReport ?? {};
+      const roundTripMs = clock.roundTripMs ?? 0;
+      this.slowestCommitMs = Math.max(this.slowestCommitMs, roundTripMs + (syncMs ?? 0));
+      // A node of an earlier release does not say how slow its disk is.
+      const isShared = syncMs !== undefined && activity.isShared(quietest);
+      this.isAnyShared ||= isShared;
+      const readMs = Math.max(SHORT_QUEUE_MS, SHORT_QUEUE_ROUND_TRIPS * roundTripMs);
+      const writeMs = readMs + SHORT_QUEUE_COMMITS * (syncMs ?? 0);
+      windows.write.queueMs = Math.min(LONG_QUEUE_MS, isShared ? writeMs : Infinity);
+      windows.read.queueMs = Math.min(LONG_QUEUE_MS, isShared ? readMs : Infinity);
+      windows.list.queueMs = Math.min(LONG_QUEUE_MS, Math.max(readMs, isShared ? 0 : LIST_QUEUE_MS));
+    }
+  }
+
+  get isAnyUnresponsive(): boolean {
+    return this.cluster.members.some((view) => !this.isResponsive(view));
+  }
+
+  /** Whether so many owners of a vnode hang or are absent, but are not down yet, that a request would wait for them (rule 44). */
+  wouldWaitForOwners(vnode: number, needed: number, timeoutMs: number): boolean {
+    if (this.responsiveOwners(vnode).length >= needed) return false;
+    const isAwaited = (view: NodeView): boolean =>
+      !this.isResponsive(view) && !view.isDown(downAfterFor(timeoutMs), this.cycle.nowMs, 'wait');
+    return this.cluster.preferences(vnode).owners.some((name) => isAwaited(this.cluster.node(name)));
+  }
+
+  private fullWindow({ work, vnode, owners }: NodeNeeds): NodeWindow | undefined {
+    const { nowMs } = this.cycle;
+    let free = 0;
+    let first: NodeView | undefined;
+    for (const name of this.cluster.preferences(vnode).owners) {
+      const view = this.cluster.node(name);
+      if (view.isHung || !(work === 'write' ? view.isWritable(nowMs) : view.isUsable(nowMs))) continue;
+      if (!view.windows[work].isFull(nowMs)) free++;
+      // All requests for the same busy nodes must meet in one queue, or their tenants would not take turns.
+      else if (first === undefined || name < first.name) first = view;
+    }
+    return free < owners ? first?.windows[work] : undefined;
+  }
+
+  private expect({ work, vnode, following }: NodeNeeds, first: number): void {
+    if (first + following === 0) return;
+    for (const { windows } of this.responsiveOwners(vnode))
+      windows[work].expect(first + following, this.cycle.nowMs);
+  }
+
+  private responsiveOwners(vnode: number): readonly NodeView[] {
+    const views = this.cluster.preferences(vnode).owners.map((name) => this.cluster.node(name));
+    return views.filter((view) => this.isResponsive(view));
+  }
+
+  private isResponsive(view: NodeView): boolean {
+    return !view.isHung && view.isUsable(this.cycle.nowMs);
+  }
+}

@@ -1,0 +1,65 @@
+import { must } from '@circlet/shared/assert.ts';
+import { Rate } from '../cluster/rate.ts';
+import { FairQueue, type Weighed } from './fair-queue.ts';
+
+export interface SemaphoreWaiter extends Weighed {
+  start(): void;
+}
+
+interface Semaphore {
+  held: number;
+  /** Undefined until somebody has to wait. */
+  queue: FairQueue<SemaphoreWaiter> | undefined;
+  /** Of releases, since then. */
+  rate?: Rate;
+}
+
+/** Fair semaphores of one size, by number. One that nobody holds takes no memory. The last holder may exceed the size. */
+export class Semaphores {
+  size: number;
+  /** A semaphore grows beyond the size, to as many units as are released in this time. */
+  queueMs = 0;
+  private readonly all = new Map<number, Semaphore>();
+
+  constructor(size: number) {
+    this.size = size;
+  }
+
+  /** Returns false if the caller must `enqueue`. */
+  tryAcquire(number: number, units: number): boolean {
+    const semaphore = this.all.get(number);
+    if (semaphore === undefined) this.all.set(number, { held: units, queue: undefined });
+    else if (this.hasRoom(semaphore) && semaphore.queue?.next === undefined) semaphore.held += units;
+    else return false;
+    return true;
+  }
+
+  /** The waiter holds its weight in units once it is started. Returns the function that takes it out of the queue again. */
+  enqueue(number: number, waiter: SemaphoreWaiter): () => void {
+    const queue = (this.get(number).queue ??= new FairQueue());
+    queue.add(waiter);
+    return () => queue.remove(waiter);
+  }
+
+  release(number: number, units: number, nowMs: number): void {
+    const semaphore = this.get(number);
+    const { queue } = semaphore;
+    semaphore.held -= units;
+    if (queue !== undefined && this.queueMs > 0)
+      (semaphore.rate ??= new Rate()).add(units, nowMs, this.queueMs);
+    for (let next = queue?.next; next !== undefined && this.hasRoom(semaphore); next = queue?.next) {
+      queue?.serve(next);
+      semaphore.held += next.weight;
+      next.start();
+    }
+    if (semaphore.held === 0) this.all.delete(number);
+  }
+
+  private hasRoom({ held, rate }: Semaphore): boolean {
+    return held < Math.max(this.size, rate?.completedIn(this.queueMs) ?? 0);
+  }
+
+  private get(number: number): Semaphore {
+    return must(this.all.get(number), 'somebody holds the semaphore');
+  }
+}

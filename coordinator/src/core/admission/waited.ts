@@ -1,0 +1,11 @@
+/** What a request waits for. */
+export type WaitCause = 'nodes' | 'key';
+
+/** Tells the pod of a wait, for metrics and traces. It comes before the request's response. */
+export interface Waited {
+  readonly kind: 'waited';
+  readonly cause: WaitCause;
+  /** By the monotonic clock. */
+  readonly sinceMs: number;
+  readonly ms: number;
+}

@@ -1,0 +1,34 @@
+// @rule 54
+import { expect, it } from 'vitest';
+import { KeyQueues } from './key-queues.ts';
+
+const keys = (names: string) => names.split('').map((name) => Buffer.from(name));
+
+it('a transaction that waits for one key holds no place at its others', () => {
+  const queues = new KeyQueues();
+  const [first, waiting, other] = ['a', 'ab', 'b'].map((names) => queues.join(keys(names)));
+  expect([first, waiting, other].map((place) => place?.isRunning)).toEqual([true, false, true]);
+});
+
+it('small transactions that overlap in time cannot starve a large one', () => {
+  const queues = new KeyQueues();
+  const first = queues.join(keys('a'));
+  const large = queues.join(keys('ab'));
+  const overtaker = queues.join(keys('b'));
+  queues.leave(first);
+  const late = queues.join(keys('a'));
+  expect(late.isRunning).toBe(false);
+  queues.leave(overtaker);
+  expect([large.isRunning, late.isRunning]).toEqual([true, false]);
+});
+
+it('a reservation ends when its transaction gives up', () => {
+  const queues = new KeyQueues();
+  const first = queues.join(keys('a'));
+  const large = queues.join(keys('ab'));
+  queues.join(keys('b'));
+  queues.leave(first);
+  const late = queues.join(keys('a'));
+  queues.leave(large);
+  expect(late.isRunning).toBe(true);
+});

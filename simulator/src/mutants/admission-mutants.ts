@@ -1,0 +1,108 @@
+import type { Mutant } from './mutant.ts';
+
+const FAIRNESS = 'simulator/src/scenarios/admission/fairness.integration.test.ts';
+const ALONE = 'simulator/src/scenarios/admission/alone.long.test.ts';
+
+/** Bugs that let one application slow another, or that slow an application which is alone. */
+export const ADMISSION_MUTANTS: readonly Mutant[] = [
+  {
+    name: 'queues-stay-long',
+    breaks: 'rule 58: a quiet request queues behind a flood at the nodes',
+    file: 'coordinator/src/core/admission/activity.ts',
+    from: 'QUIET_RATIO * quietest < this.busiest',
+    to: 'QUIET_RATIO * quietest < 0',
+    killedBy: { file: FAIRNESS, title: 'no quiet request fails or queues behind puts' },
+  },
+  {
+    name: 'onset-goes-unnoticed',
+    breaks: 'rule 58: a flood fills the nodes before the next tick',
+    file: 'coordinator/src/core/admission/dispatcher.ts',
+    from: 'this.weightSinceTick >= this.resizeAtWeight',
+    to: 'this.weightSinceTick < 0',
+    killedBy: { file: FAIRNESS, title: 'no quiet request fails or queues behind puts' },
+  },
+  {
+    name: 'coordinators-keep-to-themselves',
+    breaks: 'rule 58: a flood ignores the quiet clients of another coordinator',
+    file: 'coordinator/src/core/admission/node-gates.ts',
+    from: 'activity.isShared(quietest)',
+    to: 'activity.isShared(quietest && undefined)',
+    killedBy: {
+      file: FAIRNESS,
+      title: 'a quiet request does not queue behind puts if the flood uses another coordinator',
+    },
+  },
+  {
+    name: 'buckets-count-as-callers',
+    breaks: 'rule 58: a caller gets more turns by using more buckets',
+    file: 'coordinator/src/core/admission/tenant.ts',
+    from: "caller: caller ?? '',",
+    to: 'caller: `${caller}${latin1(key, 1, 2)}`,',
+    killedBy: {
+      file: FAIRNESS,
+      title: 'a caller gets half of the cluster beside one with eight buckets and eight times the clients',
+    },
+  },
+  {
+    name: 'turns-ignore-weight',
+    breaks: 'rule 58: a transaction costs one turn',
+    file: 'coordinator/src/core/admission/fair-queue.ts',
+    from: 'member.turnAt += weight;',
+    to: 'member.turnAt += Math.sign(weight);',
+    killedBy: { file: FAIRNESS, title: 'a transaction of 12 keys takes the turns of dozens of puts' },
+  },
+  {
+    name: 'newest-is-refused',
+    breaks: 'rule 58: the 429 goes to whoever comes last',
+    file: 'coordinator/src/core/admission/admission.ts',
+    from: 'this.places.used - this.waiting + this.queued',
+    to: 'this.places.used + this.queued',
+    killedBy: { file: FAIRNESS, title: 'when the places run out, the flood that holds most gives them up' },
+  },
+  {
+    name: 'keys-have-no-queue',
+    breaks: "rule 58: a busy key fills its bucket's share",
+    file: 'coordinator/src/core/admission/semaphores.ts',
+    from: 'return held < Math.max(',
+    to: 'return 0 * held < Math.max(',
+    killedBy: {
+      file: FAIRNESS,
+      title: 'more overwrites of one key than there are places hold up no other key',
+    },
+  },
+  {
+    name: 'renewals-queue-with-their-application',
+    breaks: 'rule 58: a flood makes its own application lose a lock',
+    file: 'coordinator/src/core/admission/tenant.ts',
+    from: 'caller: `${caller}\\0`',
+    to: 'caller',
+    killedBy: { file: FAIRNESS, title: "a lock is renewed at once beside its own application's flood" },
+  },
+  {
+    name: 'waits-outlast-the-timeout',
+    breaks: 'rule 58: a request is started when it can only time out',
+    file: 'coordinator/src/core/admission/dispatcher.ts',
+    from: 'Math.min(timeoutMs / 2, ',
+    to: 'Math.min(0, ',
+    killedBy: { file: FAIRNESS, title: 'is refused within its timeout, and is not applied' },
+  },
+  {
+    name: 'window-is-fixed',
+    breaks: 'rule 58: a shared node gets only a few requests, however slow its disk is',
+    file: 'coordinator/src/core/cluster/node-window.ts',
+    from: 'this.rate.completedIn(this.queueMs)',
+    to: '0',
+    killedBy: {
+      file: ALONE,
+      title: 'puts use the disks of nodes that take 20 ms to sync, alone and beside a quiet application',
+    },
+  },
+  {
+    name: 'key-limit-is-fixed',
+    breaks: 'rule 58: a busy key on slow disks loses most of its throughput',
+    file: 'coordinator/src/core/admission/dispatcher.ts',
+    from: 'write.queueMs = KEY_QUEUE_COMMITS * commitMs;',
+    to: 'write.queueMs = 0 * KEY_QUEUE_COMMITS;',
+    killedBy: { file: ALONE, title: 'a counter on slow disks takes over a hundred increments in a round' },
+  },
+];

@@ -1,0 +1,57 @@
+// @rule 58
+// An application that has the cluster to itself gets nearly all that the disks can write.
+
+import { expect, it } from 'vitest';
+import { Application, clusterOf, increment, put } from './application.ts';
+
+function rateOf(app: Application) {
+  app.story.world.run(2_000);
+  app.forget();
+  app.story.world.run(3_000);
+  expect({ ...app.failures, overloaded: 0 }).toEqual({ overloaded: 0 });
+  return app.served / 3;
+}
+
+it.each([
+  ['3 nodes', 3, 2_000, 1, 256],
+  ['30 nodes', 30, 300, 1, 1_900],
+  ['nodes that take 20 ms to sync', 3, 2_000, 20, 1_000],
+])(
+  'puts use the disks of %s, alone and beside a quiet application',
+  (_, storage, perSecond, syncMs, clients) => {
+    const story = clusterOf(perSecond, syncMs, { storage });
+    const busy = new Application(story, { bucket: 'busy' }).flood(clients, put);
+    const alone = rateOf(busy);
+    expect(alone / ((storage * perSecond) / 3)).toBeGreaterThan(0.7);
+    new Application(story, { bucket: 'quiet' }).every(50, put);
+    story.world.run(3_000);
+    expect(rateOf(busy) / alone).toBeGreaterThan(0.7);
+  },
+);
+
+it('a frozen node does not take the window from the other two', () => {
+  const story = clusterOf(2_000, 1);
+  const busy = new Application(story, { bucket: 'busy' }).flood(256, put);
+  const quiet = new Application(story, { bucket: 'quiet' }).every(50, put);
+  const before = rateOf(busy);
+  story.world.freeze('n1');
+  expect(rateOf(busy) / before).toBeGreaterThan(0.6);
+  expect(quiet.failures).toEqual({});
+});
+
+it('a counter on slow disks takes over a hundred increments in a round', () => {
+  const story = clusterOf(100_000, 20);
+  expect(rateOf(new Application(story, { bucket: 'busy' }).flood(600, increment('counter')))).toBeGreaterThan(
+    2_000,
+  );
+});
+
+it('a burst that fills all places is served whole, also beside a quiet application', () => {
+  const story = clusterOf(1_000, 1);
+  new Application(story, { bucket: 'quiet' }).every(50, put);
+  story.world.run(1_000);
+  const burst = new Application(story, { bucket: 'busy' });
+  for (let i = 0; i < 1_990; i++) burst.send(put);
+  story.world.run(5_000);
+  expect(burst.counts).toEqual({ ok: 1_990 });
+});

@@ -1,0 +1,181 @@
+// @rule 58
+// A flood beside a quiet application. A node writes 1,000 entries a second, so a request on an idle cluster takes about 5 ms.
+
+import type { Grant, LockAction, LockResult } from '@circlet/coordinator/core/locks/contract.ts';
+import { describe, expect, it } from 'vitest';
+import { idOf } from '../locks/lock-story.ts';
+import type { Story } from '../story.ts';
+import {
+  Application,
+  clusterOf,
+  get,
+  increment,
+  overwrite,
+  put,
+  type Send,
+  transaction,
+} from './application.ts';
+
+const PLACES = 500;
+const cluster = (options = {}) => clusterOf(1_000, 1, { requestsMax: PLACES, ...options });
+
+/** Sends 30 requests a second, and has done so for a while. */
+function quietIn(story: Story, options: Application['options'] = { bucket: 'quiet' }) {
+  const quiet = new Application(story, options).every(100, put).every(100, increment()).every(100, get);
+  story.world.run(2_500);
+  quiet.forget();
+  return quiet;
+}
+
+describe('beside a flood in another bucket', () => {
+  it.each<[string, number, Send]>([
+    ['puts', 400, put],
+    ['more puts than there are places', 2 * PLACES, put],
+    ['increments of one counter', 400, increment('counter')],
+    ['overwrites of one key', 400, overwrite],
+    ['orders of one item', 400, transaction(3, 'item')],
+    ['transactions of 12 keys', 100, transaction(12)],
+  ])('no quiet request fails or queues behind %s', (_, clients, send) => {
+    const story = cluster();
+    const quiet = quietIn(story);
+    const busy = new Application(story, { bucket: 'busy' }).flood(clients, send);
+    story.world.run(2_000);
+    expect(quiet.failures).toEqual({});
+    expect(quiet.served).toBeGreaterThan(50);
+    expect(quiet.percentileMs(0.5)).toBeLessThan(150);
+    expect(quiet.percentileMs(0.95)).toBeLessThan(450);
+    expect(busy.served).toBeGreaterThan(0);
+    expect({ ...busy.failures, overloaded: 0 }).toEqual({ overloaded: 0 });
+  });
+
+  it.each([
+    ['both use three coordinators', ['p', 'q', 'r'], ['p', 'q', 'r'], 450],
+    ['the flood uses another coordinator', ['p'], ['q'], 150],
+  ])('a quiet request does not queue behind puts if %s', (_, busyVia, quietVia, msMax) => {
+    const story = cluster({ coordinators: 3, requestsMax: 2_000 });
+    const quiet = quietIn(story, { bucket: 'quiet', via: quietVia });
+    new Application(story, { bucket: 'busy', via: busyVia }).flood(1_200, put);
+    story.world.run(3_000);
+    expect(quiet.failures).toEqual({});
+    expect(quiet.percentileMs(0.5)).toBeLessThan(msMax);
+  });
+});
+
+describe('two floods', () => {
+  it('a caller gets half of the cluster beside one with eight buckets and eight times the clients', () => {
+    const story = cluster({ requestsMax: 2_000 });
+    const one = new Application(story, { caller: 'a', bucket: 'a' }).flood(150, put);
+    const many = '12345678'
+      .split('')
+      .map((bucket) => new Application(story, { caller: 'b', bucket }).flood(150, put));
+    story.world.run(3_000);
+    const others = many.reduce((sum, { served }) => sum + served, 0);
+    expect(one.served / others).toBeCloseTo(1, 0);
+  });
+
+  it('a transaction of 12 keys takes the turns of dozens of puts', () => {
+    const story = cluster({ requestsMax: 2_000 });
+    const heavy = new Application(story, { caller: 'a', bucket: 'a' }).flood(30, transaction(12));
+    const light = new Application(story, { caller: 'b', bucket: 'b' }).flood(300, put);
+    story.world.run(1_500);
+    for (const app of [heavy, light]) app.forget();
+    story.world.run(3_000);
+    expect(light.served / heavy.served).toSatisfy((ratio: number) => ratio > 15 && ratio < 75);
+  });
+
+  it('when the places run out, the flood that holds most gives them up', () => {
+    const story = cluster();
+    const first = new Application(story, { caller: 'a', bucket: 'a' });
+    const second = quietIn(story, { caller: 'b', bucket: 'b' });
+    first.flood(PLACES, put);
+    story.world.run(100);
+    second.flood(PLACES / 3, put);
+    story.world.run(1_500);
+    expect(second.failures).toEqual({});
+    expect(first.failures['overloaded']).toBeGreaterThan(100);
+  });
+});
+
+describe('in one bucket', () => {
+  it.each<[string, Send]>([
+    ['overwrites of one key', overwrite],
+    ['increments of one counter', increment('counter')],
+    ['orders of one item', transaction(0, 'item', 'shelf')],
+  ])('more %s than there are places hold up no other key', (_, send) => {
+    const story = cluster({ requestsMax: 1_000 });
+    const others = quietIn(story, { bucket: 'shop' }).every(100, transaction(2));
+    new Application(story, { bucket: 'shop' }).flood(1_500, send);
+    story.world.run(100);
+    others.forget();
+    story.world.run(2_000);
+    expect(others.failures).toEqual({});
+    expect(others.percentileMs(0.5)).toBeLessThan(400);
+  });
+
+  it('orders that wait for a bestseller do not hold up their other item', () => {
+    const story = cluster();
+    const others = new Application(story, { bucket: 'shop' }).every(100, transaction(1, 'other'));
+    const orders = new Application(story, { bucket: 'shop' }).flood(60, transaction(1, 'best'));
+    orders.flood(1, transaction(1, 'best', 'other'));
+    story.world.run(2_000);
+    expect(others.failures).toEqual({});
+    expect(others.percentileMs(1)).toBeLessThan(200);
+  });
+
+  it("a lock is renewed at once beside its own application's flood", () => {
+    const story = cluster();
+    const app = new Application(story, { caller: 'a', bucket: 'jobs' });
+    const lock = (action: LockAction) => {
+      let result: LockResult | undefined;
+      const request = { caller: 'a', key: app.atomicKey('lock'), action, atMs: story.wallMs };
+      story.world.submitLock('p', request, (response) => (result = response.result));
+      story.world.until(() => result !== undefined, 300);
+      return result as Grant;
+    };
+    const terms = { ttlSeconds: 600, value: undefined };
+    const { holder } = lock({
+      kind: 'acquire',
+      contender: idOf('a'),
+      isRepeatable: true,
+      waitMs: 0,
+      takesShortLease: false,
+      reserveMs: undefined,
+      ...terms,
+    });
+    app.flood(2 * PLACES, put);
+    // The application has been alone, so the nodes have long queues until the first renewal has shown that they are shared.
+    story.world.submitLock(
+      'p',
+      {
+        caller: 'a',
+        key: app.atomicKey('lock'),
+        action: { kind: 'renew', holder, ...terms },
+        atMs: story.wallMs,
+      },
+      () => undefined,
+    );
+    story.world.run(1_000);
+    for (let i = 0; i < 5; i++) {
+      story.world.run(300);
+      expect(lock({ kind: 'renew', holder, ...terms })).toMatchObject({ kind: 'granted' });
+    }
+  });
+});
+
+describe('a request that waits', () => {
+  it('is refused within its timeout, and is not applied', () => {
+    const story = clusterOf(100, 1);
+    quietIn(story);
+    const busy = new Application(story, { bucket: 'busy' }).flood(600, put);
+    const key = busy.key('late');
+    const sentMs = story.world.nowMs;
+    expect(story.failed(story.put('p', 'v', { key, timeoutMs: 900 }))).toMatchObject({
+      code: 'overloaded',
+      outcome: 'none',
+    });
+    expect(story.world.nowMs - sentMs).toBeLessThan(0.8 * 900);
+    busy.stop();
+    story.world.run(6_000);
+    expect(story.found(story.get('p', { key, r: 3 })).values).toEqual([]);
+  });
+});
