@@ -19,6 +19,7 @@ const PRESETS: Readonly<Record<string, () => Promise<{ readonly preset: Command 
   listing: () => import('./listing.ts'),
   locks: () => import('./locks/main.ts'),
   messages: () => import('./messages.ts'),
+  neighbours: () => import('./neighbours/main.ts'),
   nodes: () => import('./nodes.ts'),
   overload: () => import('./overload/main.ts'),
   scale: () => import('./scale.ts'),

@@ -19,6 +19,7 @@ const TINY: Readonly<Record<string, string>> = {
   'bench:listing': '--keys 3000 --pages 100 --rounds 1 --seconds 1',
   'bench:locks': '--locks 20 --seconds 0.5 --share 0.5',
   'bench:messages': '--nodes 3 8 --keys 50 --seconds 10',
+  'bench:neighbours': '--seconds 2 --rounds 1 puts batches one-item',
   'bench:nodes': '--nodes 6 --keys 100 --rate 50 --seconds 1 --rounds 1',
   'bench:overload': '--seconds 1 --uncapped get-256',
   'bench:scale': '--small 100 --large 1000 --operations 300 --new-keys 200 --rounds 1',
