@@ -3,7 +3,7 @@ import { type AtomicBucket, type Circlet, connect, type ConnectOptions, type Loc
 import { CircletStore as HitStore } from 'circlet/express-rate-limit';
 import { CircletStore as SessionStore } from 'circlet/express-session';
 import { KeyvCirclet } from 'circlet/keyv';
-import circletDriver from 'circlet/unstorage';
+import unstorageDriver from 'circlet/unstorage';
 
 export type Url = Parameters<typeof connect>[0]['url'];
 
@@ -49,7 +49,7 @@ export function storesOf(real: Circlet): unknown[] {
     new KeyvCirclet({ client }),
     new HitStore({ client, prefix: 'login:' }),
     new SessionStore({ client, ttlSeconds: 60 }),
-    circletDriver({ client, ttl: 60 }),
+    unstorageDriver({ client, ttl: 60 }),
   ];
 }
 

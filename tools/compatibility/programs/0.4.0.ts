@@ -18,7 +18,7 @@ import {
 } from 'circlet/client';
 import { CircletStore, type SessionStoreOptions } from 'circlet/express-session';
 import { KeyvCirclet } from 'circlet/keyv';
-import circletDriver from 'circlet/unstorage';
+import unstorageDriver from 'circlet/unstorage';
 
 function unused(): never {
   throw new Error('The test does not expect this call.');
@@ -60,7 +60,7 @@ export class ShortSessions extends CircletStore {
 
 export const clientIn = (options: SessionStoreOptions): Circlet =>
   'client' in options ? options.client : connect(options);
-export const driverOf: typeof circletDriver = (options) => circletDriver({ ...options, ttl: 60 });
+export const driverOf: typeof unstorageDriver = (options) => unstorageDriver({ ...options, ttl: 60 });
 
 export const fakeEntry: Entry<number> = {
   value: 1,
