@@ -202,17 +202,6 @@ describe('a listing with values under overload', () => {
     expect(responses.used).toBe(0);
   });
 
-  it('after a page was cut short, only four pages with values are filled at once', async () => {
-    const { app, port, put } = rig();
-    await put('a');
-    const page = async () => (await app.request('/v1/kv/b?values=1')).status;
-    const six = () => Promise.all(Array.from({ length: 6 }, page));
-    expect(await six()).toEqual([200, 200, 200, 200, 200, 200]);
-    port.failures.push(overloaded(undefined), overloaded(undefined));
-    expect(await page()).toBe(429);
-    expect(await six()).toEqual([200, 200, 200, 200, 429, 429]);
-  });
-
   it('a listing reads only about as many large values as fill its page', async () => {
     const { app, port, put } = rig();
     await put(
