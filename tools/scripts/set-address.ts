@@ -64,7 +64,7 @@ function rulesFor({ url, goModule, imagePrefix }: Addresses): readonly Rule[] {
     {
       files: /^docs\/reference\/go\.md$/,
       edit: (text) =>
-        text.replace(/(?:The Go module|It) is on no registry, so/, `Run \`go get ${goModule}@latest\`, or`),
+        text.replace(/The\sGo\smodule\sis\son\sno\sregistry,\sso/, `Run \`go get ${goModule}@latest\`, or`),
     },
     {
       files: /^package\.json$/,
@@ -83,7 +83,7 @@ function rulesFor({ url, goModule, imagePrefix }: Addresses): readonly Rule[] {
       files: /^docs\/install\.md$/,
       edit: (text) =>
         text.replace(
-          /^(?:Nothing is published yet|Download a \[release\]).*$/m,
+          /^(?:Nothing is published yet|Download a \[release\]).*?\.(?=\s)/ms,
           `Download a [release](${url}/releases), or run the first line of each block in a clone.`,
         ),
     },
