@@ -13,14 +13,12 @@ export function metricsPage(): string {
 [Monitoring](../operations/monitoring.md) explains how to scrape these metrics. In Prometheus, each \`.\` in a name or
 attribute becomes \`_\`, and counters end in \`_total\`: \`circlet_hint_age\`, \`circlet_quorum_count_total\`.
 
-Every series has the attribute \`circlet.pod\`, the process's \`--name\`.
-Each process reports its own share, so sum over processes. The exceptions are \`circlet.member.count\`,
-\`circlet.reap.age\` and \`circlet.reap.blocked\` with the obstacle \`change\`: they describe the whole cluster, so take
-the maximum. Counters and histograms restart at 0 with the process.
+Every series has the attribute \`circlet.pod\`, the process's \`--name\`. Each process reports its own share, so sum over
+processes. The exceptions are \`circlet.member.count\`, \`circlet.reap.age\` and \`circlet.reap.blocked\` with the obstacle
+\`change\`: they describe the whole cluster, so take the maximum. Counters and histograms restart at 0 with the process.
 
-Gauges whose names end in \`_count\` are current values, so do not apply \`rate()\` to them.
-\`nodejs_eventloop_lag_seconds\` is a gauge with a \`quantile\` label, not a summary. \`promtool check metrics\` warns
-about both, but the names are stable.
+Gauges whose names end in \`_count\` are current values, so do not apply \`rate()\` to them. \`nodejs_eventloop_lag_seconds\`
+is a gauge with a \`quantile\` label, not a summary. \`promtool check metrics\` warns about both, but the names are stable.
 
 ## Coordinators
 
