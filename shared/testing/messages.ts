@@ -170,6 +170,14 @@ export function kindsOf(any: Ingredients): Kinds {
     terms: orAbsent(fc.record({ isNumbered: fc.boolean(), lifetimeMs: orAbsent(any.number) })),
     ifRevision: orAbsent(fc.record({ epoch: any.number, count: any.number })),
   };
+  const stepped = {
+    id,
+    verdict: fc.constantFrom('claimed', 'repeated', 'blocked', 'prepared', 'committed', 'gone'),
+    bid,
+    receipt: fc.uint8Array({ maxLength: 49 }),
+    detail: any.number,
+    state,
+  };
   const led = {
     id,
     outcome: fc.constantFrom('minted', 'held', 'closed'),
@@ -222,15 +230,8 @@ export function kindsOf(any: Ingredients): Kinds {
       step: stepsOf(any),
       turn: orAbsent(fc.record({ sinceMs: any.number, forMs: any.number })),
     }),
-    stepReply: fc.record({
-      kind: fc.constant('stepReply'),
-      id,
-      verdict: fc.constantFrom('claimed', 'repeated', 'blocked', 'prepared', 'committed', 'gone'),
-      bid,
-      receipt: fc.uint8Array({ maxLength: 49 }),
-      detail: any.number,
-      state,
-    }),
+    stepReply: fc.record({ kind: fc.constant('stepReply'), ...stepped }),
+    earlyState: fc.record({ kind: fc.constant('earlyState'), ...stepped }),
     vote: fc.record({
       kind: fc.constant('vote'),
       ...request,

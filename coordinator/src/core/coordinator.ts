@@ -338,6 +338,9 @@ export class Coordinator implements Machine<CoordinatorEvent, CoordinatorEffect>
         case 'earlyDot':
           operations.onEarlyDot(from, message);
           break;
+        case 'earlyState':
+          operations.onEarlyState(from, message);
+          break;
         case 'refused':
           operations.onRefused(from, message);
           this.watches.onRefused(from, message);

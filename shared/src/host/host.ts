@@ -3,7 +3,7 @@ import { publicNameOf } from '../protocol/public-names.ts';
 import type { Message } from '../protocol/message.ts';
 import type { Channel } from '../protocol/subjects.ts';
 import { describeError, describeFailure } from './describe-failure.ts';
-import { earlyDotOf } from './early-dot.ts';
+import { divideReply } from './early.ts';
 import { FrameGate } from './frame-gate.ts';
 import { HeldGroup } from './held-group.ts';
 import { Inbox } from './inbox.ts';
@@ -25,8 +25,8 @@ import { Traffic } from './traffic.ts';
  * commit under load and adds no delay when idle. Under overload, the {@link Inbox} decides what goes first.
  *
  * On a slow disk the commit returns before its sync. The host then holds the group's effects until the sync
- * ends, and meanwhile handles only the messages that may overtake it (`held-group.ts`). Only a lead's
- * dots leave before that (`early-dot.ts`).
+ * ends, and meanwhile handles only the messages that may overtake it (`held-group.ts`). Only what a lead
+ * has for the other replicas leaves before that (`early.ts`).
  */
 
 /** Events that every pod's machine understands besides its own. */
@@ -246,15 +246,18 @@ export class Host<Event, Timer, Answer> {
       complete();
       return;
     }
-    this.sendEarlyDots(effects, now);
+    this.sendEarly(effects, now);
     this.hold(new HeldGroup(sync, now.monoMs, complete));
   }
 
-  private sendEarlyDots(effects: readonly HostEffect<Timer, Answer>[], now: Now): void {
-    for (const effect of effects) {
+  /** Sends what need not wait for the sync, and leaves the rest in `effects`. */
+  private sendEarly(effects: HostEffect<Timer, Answer>[], now: Now): void {
+    for (const [i, effect] of effects.entries()) {
       if (effect.kind !== 'send') continue;
-      const message = earlyDotOf(effect.message);
-      if (message !== undefined) this.send({ ...effect, message }, now);
+      const parts = divideReply(effect);
+      if (parts === undefined) continue;
+      this.send({ ...effect, message: parts.early }, now);
+      effects[i] = { ...effect, message: parts.synced };
     }
     this.outbox.flush();
   }

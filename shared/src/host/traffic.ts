@@ -55,6 +55,7 @@ const NAMES: Readonly<Record<MessageKind, TrafficName>> = {
   lead: 'requests',
   leadReply: 'requests',
   earlyDot: 'requests',
+  earlyState: 'requests',
   merge: 'requests',
   mergeReply: 'requests',
   read: 'requests',

@@ -179,6 +179,7 @@ const schemas = {
   sweepIntents: [140, sweepIntents],
   backupCut: [145, backupCut],
   earlyDot: [146, leadReply],
+  earlyState: [147, stepReply],
 } as const satisfies Record<string, readonly [number, Schema<unknown>]>;
 
 type Schemas = typeof schemas;

@@ -20,6 +20,8 @@ const CAPABILITIES = {
   transactions: 1 << 5,
   /** A node reads the `ifRevision` of a proposal. Without this, it finds that the condition does not hold. */
   ifRevision: 1 << 6,
+  /** A coordinator reads `earlyState`, and takes the `voteReply` that follows it for the lead's vote. */
+  earlyState: 1 << 7,
 } as const;
 
 export type Capability = keyof typeof CAPABILITIES;

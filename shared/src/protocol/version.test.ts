@@ -168,7 +168,7 @@ describe('the wire protocol', () => {
       topologyLayout,
     ];
     expect(sha256(...layouts), WHAT_TO_DO).toBe(
-      '92076891c03a94ccef3e0271a6fb52b4edd5158fe236dac086b787c612cf71b2',
+      'c0efdc5350491cd4ebb8048801a145dc82cc4c163f9c99aad81e545e5efacc2b',
     );
   });
 
@@ -314,6 +314,7 @@ describe('message tags', () => {
       '140 sweepIntents',
       '145 backupCut',
       '146 earlyDot',
+      '147 earlyState',
     ]);
   });
 });

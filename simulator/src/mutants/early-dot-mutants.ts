@@ -3,7 +3,9 @@ import type { Mutant } from './mutant.ts';
 const WRITE = 'coordinator/src/core/write/write.ts';
 const killedBy = (title: string) => ({ file: 'simulator/src/scenarios/quorums/early-dots.test.ts', title });
 
-/** Bugs in how a lead's dot goes ahead of its sync. */
+const byAtomicTest = (title: string) => ({ file: 'simulator/src/scenarios/atomic/early-states.test.ts', title });
+
+/** Bugs in how a lead's dot or state goes ahead of its sync. */
 export const EARLY_DOT_MUTANTS: readonly Mutant[] = [
   {
     name: 'early-dot-acknowledges',
@@ -23,7 +25,7 @@ export const EARLY_DOT_MUTANTS: readonly Mutant[] = [
   {
     name: 'early-dot-reports-stored-write',
     breaks: 'rule 57: a lead reports a write as stored before its sync has ended',
-    file: 'shared/src/host/early-dot.ts',
+    file: 'shared/src/host/early.ts',
     from: "message.outcome === 'minted'",
     to: "message.outcome !== 'closed'",
     killedBy: killedBy('a lead sends no early dot for a write that it already holds'),
@@ -37,5 +39,31 @@ export const EARLY_DOT_MUTANTS: readonly Mutant[] = [
     killedBy: killedBy(
       'a write to all owners is not delayed for long if a NATS server loses the reply after the early dot',
     ),
+  },
+  {
+    name: 'early-state-is-a-vote',
+    breaks: 'rule 57: the lead of an atomic key counts towards the majority before its sync has ended',
+    file: 'coordinator/src/core/atomic/consensus.ts',
+    from: 'isSynced ? undefined : requestId',
+    to: 'undefined',
+    killedBy: byAtomicTest("a lead's vote does not count until its sync has ended"),
+  },
+  {
+    name: 'early-state-keeps-its-actor',
+    breaks: 'rule 57: a lead that has lost a value goes on under its old ballot',
+    file: 'storage/src/core/replica/atomic-lead.ts',
+    from: 'stored.actor === dot.actor',
+    to: 'bidderOf(stored) === minter.node',
+    killedBy: byAtomicTest(
+      'a lead that has lost an answered value claims the key again, and continues from that value',
+    ),
+  },
+  {
+    name: 'early-state-takes-any-vote',
+    breaks: "rule 57: a restarted lead's vote counts for a state that it has lost",
+    file: 'coordinator/src/core/rpc/operations.ts',
+    from: '(sent.earlyState?.boot ?? from.boot) !== from.boot',
+    to: 'false',
+    killedBy: byAtomicTest("the vote of a restarted lead does not count for its earlier boot's state"),
   },
 ];

@@ -295,8 +295,8 @@ export const MUTANTS: readonly Mutant[] = [
     name: 'ack-before-sync',
     breaks: 'rule 20: on a slow disk, effects are sent before the sync has ended',
     file: HOST,
-    from: 'this.sendEarlyDots(effects, now);',
-    to: 'this.sendEarlyDots(effects, now);\n    this.complete(effects.splice(0), now, observed);',
+    from: 'this.sendEarly(effects, now);',
+    to: 'this.sendEarly(effects, now);\n    this.complete(effects.splice(0), now, observed);',
   },
   {
     name: 'read-of-unsynced-row',

@@ -190,7 +190,7 @@ class Run {
       observe({ kind: ['propose', 'proposeTtl', 'proposeStep', 'vote'] }, (message, frame) =>
         voters.fromCoordinator(message, frame, world.nowMs),
       );
-      observe({ kind: ['proposeReply', 'stepReply', 'voteReply'] }, (message, frame) =>
+      observe({ kind: ['proposeReply', 'stepReply', 'earlyState', 'voteReply'] }, (message, frame) =>
         voters.toCoordinator(message, frame),
       );
     }

@@ -408,6 +408,7 @@ export const ROUTES: { readonly [K in MessageKind]: Route<Extract<Message, { kin
   // Sent only to coordinators, or consumed by the host.
   leadReply: undefined,
   earlyDot: undefined,
+  earlyState: undefined,
   mergeReply: undefined,
   readReply: undefined,
   listReply: undefined,

@@ -150,9 +150,15 @@ export class ConsensusOperation implements Operation {
     // count after that, the client would be told of a value that A and C, a majority, both lack (rule 13).
     if (env.nowMs > this.options.deadlineMs) this.onTimer(env);
     else if (reply.kind === 'proposeReply' || reply.kind === 'stepReply')
-      this.onProposeReply(env, node, requestId, reply);
+      this.onProposeReply(env, node, requestId, reply, true);
     else if (reply.kind === 'voteReply') this.onVoteReply(env, node, requestId, reply);
     else if (reply.kind === 'oversize') this.onOversize(requestId, reply.bytes);
+  }
+
+  onEarlyState(env: OperationEnv, node: string, requestId: number, early: ProposeReply): void {
+    if (this.phase === 'over') return;
+    if (env.nowMs > this.options.deadlineMs) this.onTimer(env);
+    else this.onProposeReply(env, node, requestId, early, false);
   }
 
   onFailure(env: OperationEnv, node: string, requestId: number, failure: RequestFailure): void {
@@ -210,7 +216,7 @@ export class ConsensusOperation implements Operation {
     if (open?.node === node) {
       open.status = 'late';
       this.replaceLead(env, node);
-    } else if (votes?.lead === node && votes.isForClaim) {
+    } else if (votes?.lead === node && !this.isAnswered && (votes.isForClaim || votes.awaitsLead)) {
       this.replaceLead(env, node);
     } else if (votes !== undefined) {
       votes.onNodeGone(node);
@@ -339,7 +345,13 @@ export class ConsensusOperation implements Operation {
     this.propose(env);
   }
 
-  private onProposeReply(env: OperationEnv, node: string, requestId: number, reply: ProposeReply): void {
+  private onProposeReply(
+    env: OperationEnv,
+    node: string,
+    requestId: number,
+    reply: ProposeReply,
+    isSynced: boolean,
+  ): void {
     const { verdict } = reply;
     const { isFirstToApply } = this.proposals;
     const hasEffect = verdict === 'applied' || verdict === 'repeated' || verdict === 'committed';
@@ -367,7 +379,7 @@ export class ConsensusOperation implements Operation {
       reply,
     );
     this.votes = votes;
-    votes.begin(env);
+    votes.begin(env, isSynced ? undefined : requestId);
     this.wakeAfterTimeout(env, undefined);
     this.evaluate(env, votes);
   }
@@ -391,8 +403,9 @@ export class ConsensusOperation implements Operation {
 
   private onVoteReply(env: OperationEnv, node: string, requestId: number, reply: VoteReply): void {
     const { votes } = this;
-    if (votes?.has(requestId) !== true) return;
-    if (reply.verdict === 'granted') {
+    if (votes?.has(requestId) !== true) {
+      this.onVoteWithoutState(env, requestId);
+    } else if (reply.verdict === 'granted') {
       votes.onGranted(env, requestId, reply);
       this.evaluate(env, votes);
     } else if (reply.verdict === 'outbid' && this.phase === 'deciding') {
@@ -400,6 +413,13 @@ export class ConsensusOperation implements Operation {
     } else {
       this.onVoteDenied(env, votes, node, requestId);
     }
+  }
+
+  /** If a lead's vote has come without its early state, the lead has run the operation, and can repeat its verdict. */
+  private onVoteWithoutState(env: OperationEnv, requestId: number): void {
+    const { proposals } = this;
+    proposals.markPossiblyDone(requestId);
+    if (proposals.settle(requestId, true) !== undefined && proposals.open === undefined) this.propose(env);
   }
 
   private onVoteDenied(env: OperationEnv, votes: Votes, node: string, requestId: number): void {

@@ -73,18 +73,26 @@ export class Votes {
     return this.voters.isSettled;
   }
 
-  /** Whether a vote waits for the lead to merge the voter's state. */
+  /** Whether a vote waits for the lead, to end its sync or to merge the voter's state. */
   get awaitsLead(): boolean {
     return this.requests.some(({ node, voter }) => node === this.lead && voter.status === 'open');
   }
 
-  /** The lead's reply is its own vote: it committed the state with its ballot on top. */
-  begin(env: OperationEnv): void {
+  /**
+   * The lead's reply is its own vote: it committed the state with its ballot on top. If the state has come ahead of the lead's
+   * sync, that vote is still to come, as the reply to the request `unsynced` (rule 57).
+   */
+  begin(env: OperationEnv, unsynced: number | undefined): void {
     assert(this.proposed.verdict !== 'redirected', 'a redirect has no state to vote on');
     assert(this.requests.length === 0, 'a vote begins once');
     // A transition replica must vote too, or it could lack a chosen value when reads switch to it (rule 10).
     for (const voter of this.voters.targets) voter.status = voter.node === this.lead ? 'acked' : 'open';
     this.sendToOpen(env);
+    const own = this.voters.targetOf(this.lead);
+    if (unsynced === undefined || own === undefined) return;
+    // B stores X, and the lead A loses it in a power cut. Had A counted, A and C would be a majority that lacks an answered value.
+    own.status = 'open';
+    this.requests.push({ requestId: unsynced, node: this.lead, voter: own });
   }
 
   /** Sends the state to the voters that have not replied. The reply to an earlier request still counts. */

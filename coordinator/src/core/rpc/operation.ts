@@ -117,6 +117,8 @@ export interface Operation {
   onStuck?(env: OperationEnv, node: string, requestId: number): void;
   /** For a write: reports the dot that its lead has minted and not yet synced (rule 57). The reply is still to come. */
   onEarlyDot?(env: OperationEnv, requestId: number, early: MessageOf<'leadReply'>): void;
+  /** For a proposal: reports the verdict and the state that its lead has not yet synced. The lead's vote is still to come. */
+  onEarlyState?(env: OperationEnv, node: string, requestId: number, early: MessageOf<'stepReply'>): void;
   /** For a write: reports that a replica holds a sibling beside it. */
   onSiblingLeft?(): void;
   /** For a read: returns the owners that need read repair, according to the replies so far. */

@@ -36,6 +36,8 @@ interface OutstandingRequest extends SentRequest {
   readonly isRetry: boolean;
   /** The lead has sent its dot, so a retry would mint a second one. */
   hasEarlyDot: boolean;
+  /** What the lead of an atomic key has sent ahead of its vote. */
+  earlyState: { readonly boot: string; readonly reply: MessageOf<'stepReply'> } | undefined;
   /** The parts received so far of a reply in several messages. */
   parts: PageAssembler<Uint8Array> | undefined;
   /** The lead has reported that the row is heavy (`protocol/coordinator-node/allowance.ts`). */
@@ -219,6 +221,7 @@ export class Operations implements OperationEnv {
       sentMs,
       isRetry: kind === 'retry',
       hasEarlyDot: false,
+      earlyState: undefined,
       knownAs,
       parts: undefined,
       isHeavy: false,
@@ -262,9 +265,16 @@ export class Operations implements OperationEnv {
     }
     if ((message.kind === 'leadReply' || message.kind === 'mergeReply') && message.siblingLeft !== undefined)
       sent.operation.onSiblingLeft?.();
+    // A retry has the id of the first request. The boot that it has reached votes for a state of its own, and may never have
+    // stored the one that went to the voters.
+    if ((sent.earlyState?.boot ?? from.boot) !== from.boot) {
+      this.complete(sent, 'wrong_boot');
+      sent.operation.onFailure(this, from.name, sent.knownAs, 'wrong_boot');
+      return;
+    }
     const reply = joinParts(sent, from.boot, message);
     if (reply === undefined) return;
-    this.complete(sent, reply);
+    this.complete(sent, sent.earlyState?.reply ?? reply);
     this.recordLatency(sent);
     sent.operation.onReply(this, from.name, sent.knownAs, reply);
   }
@@ -292,6 +302,13 @@ export class Operations implements OperationEnv {
     sent.operation.onEarlyDot?.(this, sent.knownAs, { ...early, kind: 'leadReply' });
   }
 
+  onEarlyState(from: FrameHeader, early: MessageOf<'earlyState'>): void {
+    const sent = this.outstanding.get(early.id);
+    if (sent?.node !== from.name || sent.earlyState !== undefined) return;
+    sent.earlyState = { boot: from.boot, reply: { ...early, kind: 'stepReply' } };
+    sent.operation.onEarlyState?.(this, from.name, sent.knownAs, sent.earlyState.reply);
+  }
+
   onRefused(from: FrameHeader, { id, reason, monoMs }: MessageOf<'refused'>): void {
     const sent = this.outstanding.get(id);
     if (sent === undefined || sent.node !== from.name) return;
@@ -299,7 +316,7 @@ export class Operations implements OperationEnv {
     this.cycle.log('debug', 'request_refused', { reason, from: from.name });
     // Whatever the retry brings, the boot that was addressed may have executed the request before it stopped.
     if (reason === 'wrong_boot') sent.operation.markPossiblyDone(sent.knownAs);
-    const mayRetry = !sent.isRetry && !sent.hasEarlyDot;
+    const mayRetry = !sent.isRetry && !sent.hasEarlyDot && sent.earlyState === undefined;
     const isViewStale = reason === 'wrong_boot' || reason === 'expired';
     // The new boot may run an earlier release.
     const isUnderstood =

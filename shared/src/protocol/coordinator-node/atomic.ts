@@ -24,6 +24,9 @@ import { type TransactionStep, transactionStep, type Turn, turn } from './transa
  *     proposeTtl   the same, for a touch or a write with `ttlIf`    -> proposeReply | oversize | refused
  *     proposeStep  the same, for a step of a transaction            -> stepReply    | oversize | refused
  *     vote         merge the lead's state; is its ballot on top?    -> voteReply    | oversize | refused
+ *
+ * A lead's reply is also its vote. On a slow disk it comes in two parts: an `earlyState` with the fields of a `stepReply`,
+ * and after the sync a `voteReply` (rule 57).
  */
 const key = bytes(FULL_KEY_BYTES_MAX);
 const state = bytes(FRAME_BYTES_MAX);

@@ -74,6 +74,14 @@ export class AtomicRows {
     }
   }
 
+  /** Records the versions in a state that a lead has sent ahead of its sync. A later value can rest on one that no disk keeps. */
+  onEarlyState(key: Uint8Array, { siblings }: KeyState): void {
+    for (const sibling of siblings) {
+      const { value } = voteOf(sibling, this.generation);
+      if (value !== undefined) this.keys.get(latin1(key))?.ledger.onStored(value);
+    }
+  }
+
   /** A commit that a power failure interrupted is seen only by its result, without the versions before it. */
   onTornCommit(key: Uint8Array, after: KeyState): void {
     const seen = this.keys.get(latin1(key));

@@ -47,9 +47,11 @@ export class Voters {
   }
 
   toCoordinator(message: Message, { from, header }: Frame): void {
-    if (!isVote(message) || !('id' in message)) return;
-    const request = this.requests.get(header.toBoot, message.id);
-    if (request === undefined) return;
+    const request = 'id' in message ? this.requests.get(header.toBoot, message.id) : undefined;
+    if (request === undefined || !('id' in message)) return;
+    if (message.kind === 'earlyState')
+      this.watch.atomic.onEarlyState(request.key, decodeState(message.state));
+    if (!isVote(message)) return;
     this.requests.delete(header.toBoot, message.id);
     const { key, sentMs, isOutbid } = request;
     if (this.watch.corruptRows.isSuspectSince(from, key, sentMs))

@@ -1,32 +1,15 @@
-import { Coordinator } from '@circlet/coordinator/core/coordinator.ts';
-import { withoutTail } from '@circlet/shared/testing/messages.ts';
-import { StorageNode } from '@circlet/storage/core/node.ts';
-import { describe, expect, it, onTestFinished, vi } from 'vitest';
+import { describe, expect, it } from 'vitest';
 import { put } from '../atomic/atomic-story.ts';
+import { earlier } from '../earlier-release.ts';
 import { abandon } from './abandoned.ts';
 import { TransactionStory } from './transaction-story.ts';
 
 const PAIR = { a: put(1), b: put(2) };
 
-/** Makes the pods in the returned set state no capabilities, like 0.3.0. */
-function earlier(...names: readonly string[]): Set<string> {
-  const pods = new Set(names);
-  for (const machine of [Coordinator.prototype, StorageNode.prototype] as readonly Coordinator[]) {
-    // oxlint-disable-next-line typescript/unbound-method -- the spy passes `this`
-    const { handle } = machine;
-    const spy = vi.spyOn(machine, 'handle').mockImplementation(function (this: Coordinator, event, now) {
-      const isEarlier = event.kind === 'message' && pods.has(event.from.name);
-      return handle.call(this, isEarlier ? { ...event, message: withoutTail(event.message) } : event, now);
-    });
-    onTestFinished(() => spy.mockRestore());
-  }
-  return pods;
-}
-
 // @rule 55
 describe('transactions among mixed releases', () => {
   it('a transaction is refused until the last node and coordinator are upgraded', () => {
-    const pods = earlier('n2', 'r');
+    const pods = earlier('0.3.0', 'n2', 'r');
     const tx = new TransactionStory();
     const steps = tx.world.tap({ kind: 'proposeStep' }, 'watch');
     tx.world.run(2_000);
@@ -43,7 +26,7 @@ describe('transactions among mixed releases', () => {
   });
 
   it('a node that is down stops no transaction, whatever a coordinator has last heard from it', () => {
-    earlier('r');
+    earlier('0.3.0', 'r');
     const tx = new TransactionStory();
     tx.world.run(2_000);
     for (const pod of ['n2', 'r']) tx.world.crash(pod);
@@ -55,7 +38,7 @@ describe('transactions among mixed releases', () => {
   it('an earlier coordinator is told that a key with an intent is busy', () => {
     const tx = new TransactionStory();
     abandon(tx, 'commit', PAIR);
-    earlier('r');
+    earlier('0.3.0', 'r');
     tx.world.run(2_000);
     expect(tx.alone('a').run('r', put(3))).toMatchObject({
       failure: { code: 'overloaded', outcome: 'none' },

@@ -11,6 +11,7 @@ const KINDS: readonly MessageKind[] = [
   'proposeStep',
   'proposeReply',
   'stepReply',
+  'earlyState',
   'vote',
   'voteReply',
   'read',

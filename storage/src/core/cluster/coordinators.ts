@@ -45,6 +45,11 @@ export class Coordinators {
     return least;
   }
 
+  /** False for a coordinator that has sent no heartbeat yet. */
+  can(name: string, capability: Capability): boolean {
+    return this.lastHeartbeats.get(name)?.peer.can(capability) === true;
+  }
+
   /** The coordinator that was heard last. */
   get latest(): string | undefined {
     return [...this.lastHeartbeats.keys()].at(-1);

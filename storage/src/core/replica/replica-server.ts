@@ -50,6 +50,7 @@ export class ReplicaServer {
   private readonly hintExchange: HintExchange;
   private readonly topologies: TopologyExchange;
   private readonly readiness: Readiness;
+  private readonly coordinators: Coordinators;
   private readonly atomic: AtomicReplica;
 
   constructor(
@@ -65,6 +66,7 @@ export class ReplicaServer {
     this.hintExchange = hintExchange;
     this.topologies = topologies;
     this.readiness = readiness;
+    this.coordinators = coordinators;
     this.atomic = new AtomicReplica(options, replicas, this.allowances, coordinators);
   }
 
@@ -109,8 +111,9 @@ export class ReplicaServer {
 
   private serveAtomic(cycle: Cycle, from: FrameHeader, message: AtomicRequest): void {
     const reply = this.atomic.serve(cycle, from, message);
-    if (typeof reply === 'string') refuse(cycle, from, message, reply);
-    else cycle.effects.push(send(addressOf(from), reply));
+    if (typeof reply === 'string') return refuse(cycle, from, message, reply);
+    const takesEarlyState = this.coordinators.can(from.name, 'earlyState');
+    cycle.effects.push({ kind: 'send', to: addressOf(from), message: reply, takesEarlyState });
   }
 
   private list(cycle: Cycle, from: FrameHeader, message: MessageOf<'list'> | MessageOf<'browse'>): void {

@@ -1,0 +1,24 @@
+import { NO_STATE } from '../protocol/coordinator-node/replica.ts';
+import type { Message } from '../protocol/message.ts';
+import type { Send } from './machine.ts';
+
+/**
+ * Divides a lead's reply into what may leave before its commit is durable, and what must follow the sync (rule 57). The first
+ * part is only for the coordinator to pass on. The second counts towards the quorum, because a power cut can erase the commit
+ * until then. Returns undefined for any other message.
+ */
+export function divideReply({
+  message,
+  takesEarlyState,
+}: Send<Message>): { readonly early: Message; readonly synced: Message } | undefined {
+  if (message.kind === 'leadReply') {
+    const isOnlyDot = message.outcome === 'minted' && message.state.length === 0;
+    return isOnlyDot ? { early: { ...message, kind: 'earlyDot' }, synced: message } : undefined;
+  }
+  if (message.kind !== 'proposeReply' && message.kind !== 'stepReply') return undefined;
+  if (takesEarlyState !== true || message.verdict === 'redirected') return undefined;
+  return {
+    early: { ...message, kind: 'earlyState' },
+    synced: { kind: 'voteReply', id: message.id, verdict: 'granted', rival: undefined, state: NO_STATE },
+  };
+}
