@@ -85,20 +85,15 @@ export class Settler {
 
   /**
    * The primary is last, because the decision goes with its intent. If it went first, whoever met one of the others would
-   * find no commit, and drop it. `onTried` gets each key when its step has ended.
+   * find no commit, and drop it. `onSending` gets each key when its step begins.
    */
-  *apply({ primary, id }: Transaction, commit: Commit, onTried?: (key: FullKey) => void): Flow<void> {
-    const applyTo = (held: Held) => this.applyOne(held, commit, onTried);
+  *apply({ primary, id }: Transaction, commit: Commit, onSending?: (key: FullKey) => void): Flow<void> {
+    const applyTo = ({ key, mark }: Held): Flow<Voted> => {
+      onSending?.(key);
+      return this.run(key, { kind: 'apply', mark, revision: commit.revision });
+    };
     (yield* this.scheduler.all(commit.others.map(applyTo))).forEach(unlessFailed);
     yield* applyTo({ key: primary, mark: id });
-  }
-
-  private *applyOne({ key, mark }: Held, { revision }: Commit, onTried?: (key: FullKey) => void): Flow<void> {
-    try {
-      yield* this.run(key, { kind: 'apply', mark, revision });
-    } finally {
-      onTried?.(key);
-    }
   }
 
   /** The caller knows that no commit will ever name these intents. */

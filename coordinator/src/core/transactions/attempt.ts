@@ -91,15 +91,15 @@ export class Attempt {
    * Ends the attempt's intents. `turn` is set if another attempt follows. This never fails, because what it cannot reach
    * is left to blocked requests and the sweep.
    */
-  *cleanUp(turn: Turn | undefined, onApplied?: (key: FullKey) => void): Flow<void> {
+  *cleanUp(turn: Turn | undefined, onSending?: (key: FullKey) => void): Flow<void> {
     const intent = this.values[this.primary]?.intent;
-    if (intent !== undefined) yield* caught(this.endIntents(intent, turn, onApplied));
+    if (intent !== undefined) yield* caught(this.endIntents(intent, turn, onSending));
   }
 
   private endIntents(
     intent: Intent,
     turn: Turn | undefined,
-    onApplied?: (key: FullKey) => void,
+    onSending?: (key: FullKey) => void,
   ): Flow<unknown> {
     const { decision } = this;
     const { settler } = this.env.keys;
@@ -108,7 +108,7 @@ export class Attempt {
     if (decision === 'aborted') return settler.drop(this.heldBesidesPrimary, turn);
     // The commit may have been chosen although its reply is lost, and a get may already have shown its values.
     if (decision === 'unknown') return settler.settle(intent, this.held);
-    return settler.apply(intent, decision, onApplied);
+    return settler.apply(intent, decision, onSending);
   }
 
   private *prepare(index: number, id: string | undefined): Flow<Voted> {

@@ -69,7 +69,10 @@ export class Transaction {
     return yield* this.env.keys.lanes.asWriter(primary, identity, (writer) => this.makeAttempts(writer));
   }
 
-  /** Runs after the response, and passes each key on to the next transaction. */
+  /**
+   * Runs after the response, and passes each key on to the next transaction once its apply is sent. The next prepare follows
+   * that to the same lead. If it overtakes it, it is only blocked.
+   */
   *cleanUp(): Flow<void> {
     if (this.last !== undefined) yield* this.last.cleanUp(undefined, (key) => this.leave(key));
     this.leave();
