@@ -170,6 +170,21 @@ export function kindsOf(any: Ingredients): Kinds {
     terms: orAbsent(fc.record({ isNumbered: fc.boolean(), lifetimeMs: orAbsent(any.number) })),
     ifRevision: orAbsent(fc.record({ epoch: any.number, count: any.number })),
   };
+  const update = fc.record({
+    mark: bytesOf(8),
+    revision: fc.record({ epoch: any.number, count: any.number }),
+    tag: bytesOf(8),
+    content: orAbsent(
+      fc.record({
+        writtenAtMs: any.number,
+        expiresAtMs: orAbsent(any.number),
+        headBytes: any.number,
+        body: bytes,
+      }),
+    ),
+    receipts: fc.uint8Array({ minLength: 49, maxLength: 49 }),
+    clockMs: any.number,
+  });
   const stepped = {
     id,
     verdict: fc.constantFrom('claimed', 'repeated', 'blocked', 'prepared', 'committed', 'gone'),
@@ -228,6 +243,7 @@ export function kindsOf(any: Ingredients): Kinds {
       action: fc.constantFrom('get', 'put', 'delete', 'patch'),
       ttlIf: fc.constantFrom(undefined, 'no_value', 'no_expiry'),
       step: stepsOf(any),
+      updates: orAbsent(fc.array(update, { maxLength: 2 })),
       turn: orAbsent(fc.record({ sinceMs: any.number, forMs: any.number })),
     }),
     stepReply: fc.record({ kind: fc.constant('stepReply'), ...stepped }),

@@ -79,6 +79,30 @@ export function withReceipt(receipts: Uint8Array, receipt: Receipt, endedMs: num
   return writer.finish();
 }
 
+/** Adds several receipts, each in place of its writer's previous one. */
+export function withReceipts(receipts: Uint8Array, added: Uint8Array): Uint8Array {
+  const replaced = new Set<string>();
+  for (let at = 0; at < added.length; at += RECEIPT_BYTES) replaced.add(writerAt(added, at));
+  writer.reset();
+  for (let at = 0; at < receipts.length; at += RECEIPT_BYTES)
+    if (!replaced.has(writerAt(receipts, at))) writer.bytes(receipts.subarray(at, at + RECEIPT_BYTES));
+  return writer.finishWith(added);
+}
+
+/** Returns the receipts that `withReceipt` has added to `before`. It keeps the order of the others, and appends. */
+export function addedReceipts(before: Uint8Array, after: Uint8Array): Uint8Array {
+  let next = 0;
+  for (let at = 0; at < before.length && next < after.length; at += RECEIPT_BYTES)
+    if (isSameBesidesTime(before, at, after, next)) next += RECEIPT_BYTES;
+  return after.subarray(next);
+}
+
+function isSameBesidesTime(a: Uint8Array, atA: number, b: Uint8Array, atB: number): boolean {
+  for (let i = 0; i < RECEIPT_BYTES; i++)
+    if (a[atA + i] !== b[atB + i] && (i < WRITER_BYTES || i >= WRITER_BYTES + 6)) return false;
+  return true;
+}
+
 /** Drops the receipts whose time is `endedMs` or earlier. */
 export function withoutEnded(receipts: Uint8Array, endedMs: number): Uint8Array {
   writer.reset();
@@ -113,7 +137,7 @@ export function decodeReceipt(bytes: Uint8Array, at = 0): Receipt {
   const flags = bytes[at + 41] as number;
   const magnitude = numberAt(bytes, at + 42, 7);
   return {
-    writer: latin1(bytes, at, at + WRITER_BYTES),
+    writer: writerAt(bytes, at),
     clockMs: timeAt(bytes, at),
     refusal: REFUSALS[flags >>> REFUSAL_SHIFT],
     sequence: numberAt(bytes, at + 14, 6),
@@ -146,6 +170,7 @@ function isOf(receipts: Uint8Array, at: number, writerId: string): boolean {
   return true;
 }
 
+const writerAt = (receipts: Uint8Array, at: number): string => latin1(receipts, at, at + WRITER_BYTES);
 const timeAt = (receipts: Uint8Array, at: number): number => numberAt(receipts, at + WRITER_BYTES, 6);
 
 /** Little-endian, in at least four bytes. */

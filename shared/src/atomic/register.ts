@@ -2,7 +2,7 @@ import type { Dot } from '../causality/dot.ts';
 import type { KeyState, Sibling } from '../causality/key-state.ts';
 import { DecodeError, Reader, Writer } from '../codec/bytes.ts';
 import { crc32 } from '../hash/crc32.ts';
-import { type Intent, intentSchema } from '../transaction/intent.ts';
+import { type Intent, intentSchema, updatesSchema } from '../transaction/intent.ts';
 import { type Ballot, compareBallots } from './ballot.ts';
 import { RECEIPT_BYTES } from './receipts.ts';
 import { NO_REVISION, type Revision } from './revision.ts';
@@ -14,6 +14,7 @@ import { NO_REVISION, type Revision } from './revision.ts';
  *     claim   2  generation  epoch  round
  *     value   3  generation  epoch  round  lead's time  clock  revision  tag  receipts  content?
  *     value   4  generation  epoch  round  a transaction's intent, and then as in 3
+ *     value   5  generation  epoch  round  a group's intent and its updates, and then as in 3
  *     content    written at  expires at  head length  client's body
  *
  * A sibling supersedes only siblings of lower rank, so the ordinary `merge` yields the maximum of both tops.
@@ -79,6 +80,8 @@ const CLAIM = 2;
 const VALUE = 3;
 /** A kind of its own, so that a release without transactions refuses the key instead of showing the old content. */
 const VALUE_WITH_INTENT = 4;
+/** Likewise, so that a release without groups refuses the key instead of taking the hold for a delete. */
+const VALUE_WITH_HOLD = 5;
 
 const NEVER_WRITTEN: RegisterValue = {
   revision: NO_REVISION,
@@ -111,8 +114,7 @@ const dotOf = ({ dots }: Sibling): Dot => dots[0] as Dot;
 function entryOf(sibling: Sibling, generation: string): Entry {
   const reader = new Reader(sibling.body);
   const kind = reader.u8();
-  if (kind !== CLAIM && kind !== VALUE && kind !== VALUE_WITH_INTENT)
-    throw new DecodeError('neither a claim nor a value of an atomic key');
+  if (kind !== CLAIM && !isValue(kind)) throw new DecodeError('neither a claim nor a value of an atomic key');
   let isOfThisGeneration = true;
   for (let i = 0; i < GENERATION_BYTES; i++)
     if (reader.u8() !== generation.charCodeAt(i)) isOfThisGeneration = false;
@@ -139,29 +141,44 @@ export function valueOf({ topValue }: Register): RegisterValue {
   const { body, check } = topValue.sibling;
   if (crc32(body) !== check) throw new DecodeError('a body does not match its checksum');
   const reader = new Reader(body, topValue.offset);
-  if (!hasIntent(topValue.sibling)) return readValue(reader);
-  const intent = intentSchema.read(reader);
-  return { ...readValue(reader), intent };
+  const intent = readIntent(body[0], reader);
+  return intent === undefined ? readValue(reader) : { ...readValue(reader), intent };
 }
 
-export function hasIntent({ body }: Pick<Sibling, 'body'>): boolean {
-  return body[0] === VALUE_WITH_INTENT;
+export function hasIntent(sibling: Pick<Sibling, 'body'>): boolean {
+  return sibling.body[0] === VALUE_WITH_INTENT || hasHold(sibling);
+}
+
+/** Whether the sibling has the intent of a group. */
+export function hasHold({ body }: Pick<Sibling, 'body'>): boolean {
+  return body[0] === VALUE_WITH_HOLD;
 }
 
 /** Returns the intent in a sibling's body, without verifying its checksum. */
 export function intentIn(body: Reader): Intent | undefined {
-  if (body.u8() !== VALUE_WITH_INTENT) return undefined;
+  const kind = body.u8();
+  if (!isValue(kind)) return undefined;
   skipBallot(body);
-  return intentSchema.read(body);
+  return readIntent(kind, body);
 }
 
 /** Returns the content in a sibling's body, without verifying its checksum. A claim and a delete have none. */
 export function contentIn(body: Reader): Content | undefined {
   const kind = body.u8();
-  if (kind !== VALUE && kind !== VALUE_WITH_INTENT) return undefined;
+  if (!isValue(kind)) return undefined;
   skipBallot(body);
-  if (kind === VALUE_WITH_INTENT) intentSchema.read(body);
+  readIntent(kind, body);
   return readValue(body).content;
+}
+
+function isValue(kind: number): boolean {
+  return kind === VALUE || kind === VALUE_WITH_INTENT || kind === VALUE_WITH_HOLD;
+}
+
+function readIntent(kind: number | undefined, reader: Reader): Intent | undefined {
+  if (kind === VALUE) return undefined;
+  const intent = intentSchema.read(reader);
+  return kind === VALUE_WITH_HOLD ? { ...intent, updates: updatesSchema.read(reader) } : intent;
 }
 
 function skipBallot(body: Reader): void {
@@ -198,8 +215,10 @@ export function encodeClaim(term: Term, round: number): Uint8Array {
 
 export function encodeValue(term: Term, round: number, value: RegisterValue): Uint8Array {
   const { revision, tag, receipts, content, intent } = value;
-  writeBallot(intent === undefined ? VALUE : VALUE_WITH_INTENT, term, round);
+  const withIntent = intent?.updates === undefined ? VALUE_WITH_INTENT : VALUE_WITH_HOLD;
+  writeBallot(intent === undefined ? VALUE : withIntent, term, round);
   if (intent !== undefined) intentSchema.write(writer, intent);
+  if (intent?.updates !== undefined) updatesSchema.write(writer, intent.updates);
   writer.varint(value.leadMs);
   writer.varint(value.clockMs);
   writer.varint(revision.epoch);

@@ -22,6 +22,8 @@ const CAPABILITIES = {
   ifRevision: 1 << 6,
   /** A coordinator reads `earlyState`, and takes the `voteReply` that follows it for the lead's vote. */
   earlyState: 1 << 7,
+  /** A node or coordinator reads values with the hold of a group of transactions, and a node the `updates` of a step. */
+  groups: 1 << 8,
 } as const;
 
 export type Capability = keyof typeof CAPABILITIES;
@@ -47,8 +49,13 @@ export class Peer {
 }
 
 /** Whether a node understands all of a proposal. One that does not can still vote on it. */
-export function canLead(node: Peer, { ifRevision }: Pick<Propose, 'ifRevision'>): boolean {
-  return ifRevision === undefined || node.can('ifRevision');
+export function canLead(
+  node: Peer,
+  { ifRevision, updates }: Pick<Propose, 'ifRevision' | 'updates'>,
+): boolean {
+  return (
+    (ifRevision === undefined || node.can('ifRevision')) && (updates === undefined || node.can('groups'))
+  );
 }
 
 type Evidence = MessageOf<'heartbeat'> | MessageOf<'heartbeatAck'> | MessageOf<'releaseResponse'>;

@@ -168,7 +168,7 @@ describe('the wire protocol', () => {
       topologyLayout,
     ];
     expect(sha256(...layouts), WHAT_TO_DO).toBe(
-      'c0efdc5350491cd4ebb8048801a145dc82cc4c163f9c99aad81e545e5efacc2b',
+      '14f7fd3e1332d0b507b6b971ce78c9c4803d7389a7d5a72db65b4ee30ab214ba',
     );
   });
 

@@ -1,3 +1,5 @@
+import { RECEIPT_BYTES } from '../atomic/receipts.ts';
+import { DecodeError } from '../codec/bytes.ts';
 import {
   binary,
   bool,
@@ -29,6 +31,16 @@ export const counterSchema: Schema<number> = {
   layout: 'sign,varint',
 };
 
+/** Undefined for a delete. */
+const contentSchema = optional(
+  struct({
+    writtenAtMs: varint,
+    expiresAtMs: optional(varint),
+    headBytes: varint,
+    body: bytes(BODY_BYTES_MAX),
+  }),
+);
+
 /** The decision that a transaction takes effect. */
 export const commitSchema = struct({
   /** The revision of all written keys. */
@@ -57,22 +69,42 @@ export const intentSchema = struct({
       revision: revisionSchema,
       /** The result of a patch's first increment. */
       counter: optional(counterSchema),
-      /** Undefined for a delete. */
-      content: optional(
-        struct({
-          writtenAtMs: varint,
-          expiresAtMs: optional(varint),
-          headBytes: varint,
-          body: bytes(BODY_BYTES_MAX),
-        }),
-      ),
+      content: contentSchema,
     }),
   ),
   /** Only ever set on the primary. */
   commit: optional(commitSchema),
 });
 
-export type Intent = Infer<typeof intentSchema>;
+const wholeReceipts: Schema<Uint8Array> = {
+  ...bytes(BODY_BYTES_MAX),
+  read: (reader) => {
+    const receipts = bytes(BODY_BYTES_MAX).read(reader);
+    if (receipts.length % RECEIPT_BYTES !== 0) throw new DecodeError('a truncated receipt');
+    return receipts;
+  },
+};
+
+/** What a group leaves in the key that it holds with `mark` (rule 59). This is a stored format. */
+const updateSchema = struct({
+  mark: markSchema,
+  revision: revisionSchema,
+  tag: markSchema,
+  content: contentSchema,
+  /** Those that the group adds, with their times by this clock. */
+  receipts: wholeReceipts,
+  clockMs: varint,
+});
+export const updatesSchema = list(updateSchema, TRANSACTION_KEYS_MAX);
+
+export type Update = Infer<typeof updateSchema>;
+export type Intent = Infer<typeof intentSchema> & {
+  /**
+   * Set if the intent is a group's hold, whose `write` has only a revision. It is empty until the commit, and on every key but
+   * the primary.
+   */
+  readonly updates?: readonly Update[] | undefined;
+};
 export type Commit = Infer<typeof commitSchema>;
 
 /** An upper bound on an intent without its keys and the client's body. */

@@ -1,16 +1,29 @@
 import type { RegisterValue } from '../atomic/register.ts';
 import type { Revision } from '../atomic/revision.ts';
-import { isOnPrimary } from './intent.ts';
+import { isOnPrimary, type Update } from './intent.ts';
 
 /** Returns the value as it is once its intent is dropped. */
 export function dropped(value: RegisterValue): RegisterValue {
   return { ...value, intent: undefined };
 }
 
-/** Returns the value as it is once its intent is applied. */
-export function applied(value: RegisterValue, revision: Revision): RegisterValue {
+/** Returns the update that a group's commit has for the hold on a key. */
+export function updateFor({ intent }: RegisterValue, updates: readonly Update[] = []): Update | undefined {
+  return updates.find(({ mark }) => mark === intent?.mark);
+}
+
+/** Returns the value as it is once its intent is applied, except for the receipts that a group adds. */
+export function applied(
+  value: RegisterValue,
+  revision: Revision,
+  updates?: readonly Update[],
+): RegisterValue {
   const { intent } = value;
-  if (intent?.write === undefined) return dropped(value);
+  const update = updateFor(value, updates);
+  if (update !== undefined)
+    return { ...dropped(value), revision: update.revision, tag: update.tag, content: update.content };
+  // Neither a check changes its key, nor a hold for which the group has no update.
+  if (intent?.write === undefined || intent.updates !== undefined) return dropped(value);
   return { ...dropped(value), revision, tag: intent.id, content: intent.write.content };
 }
 
@@ -24,5 +37,5 @@ export function resolved(value: RegisterValue, primary: RegisterValue | undefine
   const commit = primary?.intent?.id === intent.id ? primary.intent.commit : undefined;
   if (commit === undefined) return dropped(value);
   const isNamed = isOnPrimary(intent) || commit.others.some(({ mark }) => mark === intent.mark);
-  return isNamed ? applied(value, commit.revision) : dropped(value);
+  return isNamed ? applied(value, commit.revision, primary?.intent?.updates) : dropped(value);
 }

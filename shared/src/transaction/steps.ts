@@ -12,9 +12,11 @@ import { nextRevision } from '../atomic/revision.ts';
 import type { Propose } from '../protocol/coordinator-node/atomic.ts';
 import type { OperationRefusal, StepOf } from '../protocol/coordinator-node/transaction-step.ts';
 import { BODY_BYTES_MAX } from '../protocol/limits.ts';
-import { type Intent, INTENT_HEAD_BYTES_MAX } from './intent.ts';
+import type { FullKey } from '../ring/key.ts';
+import { COMMIT_ENTRY_BYTES, type Intent, INTENT_HEAD_BYTES_MAX } from './intent.ts';
 import { fieldsOfRefusal, record, roomForCommit, withCounters } from './receipt.ts';
-import { applied, dropped } from './resolve.ts';
+import { applied, dropped, updateFor } from './resolve.ts';
+import { withReceiptsOf } from './update.ts';
 
 export interface StepOccasion extends Occasion {
   /** Identifies a prepare's attempt among those of all coordinators. */
@@ -29,6 +31,8 @@ export interface StepOccasion extends Occasion {
  *    the primary     no intent --prepare--> pending --commit--> committed --apply--> no intent
  *                                              \--abort--> no intent
  *    another key     no intent --prepare--> intent --apply or drop--> no intent
+ *
+ * The steps of a group have `updates`. Its prepare is a hold, which tests and changes nothing (rule 59).
  */
 export function runStep(value: RegisterValue, request: Propose, occasion: StepOccasion): OperationResult {
   const result = resultOfStep(value, request, occasion);
@@ -50,9 +54,12 @@ function resultOfStep(value: RegisterValue, request: Propose, occasion: StepOcca
   // A delayed apply or drop may find the intent of a later transaction. It would apply one that has not committed, or drop
   // a part of one that has (rule 49).
   if (value.intent?.mark !== step.mark) return { verdict: 'gone', value };
+  if (step.kind === 'drop') return { verdict: 'settled', value: dropped(value) };
+  // The receipts arrive as the hold goes. In between, a member's retry would find neither, and run a second time.
+  const { updates } = request;
   return {
     verdict: 'settled',
-    value: step.kind === 'apply' ? applied(value, step.revision) : dropped(value),
+    value: withReceiptsOf(applied(value, step.revision, updates), updateFor(value, updates)),
   };
 }
 
@@ -73,10 +80,16 @@ function prepare(
   occasion: StepOccasion,
 ): OperationResult {
   const isCheck = request.action === 'get';
+  const isHold = request.updates !== undefined;
   const getsReceipt = step.id === undefined && !isCheck;
+  const asPrepared = (next: RegisterValue): OperationResult => ({
+    verdict: 'prepared',
+    value: next,
+    ...(isHold && { detail: occasion.receiptMs }),
+  });
   const repeat = getsReceipt ? fromReceipt(stored, request, occasion) : undefined;
   if (repeat !== undefined) return repeat;
-  if (stored.intent?.attempt === occasion.attempt) return { verdict: 'prepared', value: stored };
+  if (stored.intent?.attempt === occasion.attempt) return asPrepared(stored);
   if (stored.intent !== undefined) return blocked(stored);
 
   const value = hasExpired(stored, request.atMs) ? { ...stored, content: undefined } : stored;
@@ -84,8 +97,8 @@ function prepare(
     const refusal = { index: step.index, verdict, detail, tag: value.content && value.tag };
     return { ...withRefusal(value, request, occasion, getsReceipt ? refusal : undefined), verdict, detail };
   };
-  if (!meetsCondition(value, request)) return refuse('precondition_failed', 0);
-  const change = isCheck ? undefined : changeOf(value.content, request);
+  if (!isHold && !meetsCondition(value, request)) return refuse('precondition_failed', 0);
+  const change = isHold ? NO_CHANGE : isCheck ? undefined : changeOf(value.content, request);
   if (change !== undefined && 'verdict' in change) return refuse(change.verdict, change.detail);
   if (occasion.isOutOfTurn) return blocked(value);
 
@@ -102,6 +115,7 @@ function prepare(
     trace: step.trace,
     write: change && { ...change, revision: nextRevision(value.revision, occasion.leastRevision) },
     commit: undefined,
+    ...(isHold && { updates: [] }),
   };
   // If only transactions use the key, nothing else would make room.
   const receipts = withoutEnded(value.receipts, value.clockMs - occasion.receiptMs);
@@ -112,8 +126,10 @@ function prepare(
   if ('fullForMs' in room) return { verdict: 'history_full', value, detail: room.fullForMs };
   if (receipts.length + room.added * RECEIPT_BYTES + (getsReceipt ? step.listBytes : 0) > roomIn(prepared))
     return refuse('value_too_large', contentBytes(prepared));
-  return { verdict: 'prepared', value: prepared };
+  return asPrepared(prepared);
 }
+
+const NO_CHANGE = { content: undefined, counter: undefined };
 
 function commit(
   value: RegisterValue,
@@ -137,7 +153,7 @@ function commit(
   } = recorded;
   if (receipt === undefined) return recorded;
   const receipts = withCounters(recorded.value.receipts, receipt, step.counters);
-  const decided = { ...intent, clockMs, commit: step.commit };
+  const decided = { ...intent, clockMs, commit: step.commit, updates: intent.updates && request.updates };
   return { verdict: 'committed', receipt, value: { ...value, clockMs, receipts, intent: decided } };
 }
 
@@ -179,6 +195,16 @@ function blocked(value: RegisterValue): OperationResult {
 
 function ageOfIntent({ clockMs, intent }: RegisterValue): number {
   return clockMs - (intent?.clockMs ?? clockMs);
+}
+
+/** Returns the bytes that a group's primary has left for updates, beside the list of these keys and the group's receipt. */
+export function roomForUpdates(held: RegisterValue, keys: readonly FullKey[]): number {
+  return roomIn(held) - held.receipts.length - RECEIPT_BYTES - bytesOfList(keys);
+}
+
+/** Returns the bytes in which a commit lists its keys. */
+export function bytesOfList(keys: readonly FullKey[]): number {
+  return keys.reduce((sum, key) => sum + key.length + COMMIT_ENTRY_BYTES, 0);
 }
 
 /** Returns the bytes that a sibling has left for receipts and a commit's list. */

@@ -3,7 +3,10 @@ import type { Mutant } from './mutant.ts';
 const WRITE = 'coordinator/src/core/write/write.ts';
 const killedBy = (title: string) => ({ file: 'simulator/src/scenarios/quorums/early-dots.test.ts', title });
 
-const byAtomicTest = (title: string) => ({ file: 'simulator/src/scenarios/atomic/early-states.test.ts', title });
+const byAtomicTest = (title: string) => ({
+  file: 'simulator/src/scenarios/atomic/early-states.test.ts',
+  title,
+});
 
 /** Bugs in how a lead's dot or state goes ahead of its sync. */
 export const EARLY_DOT_MUTANTS: readonly Mutant[] = [

@@ -11,6 +11,7 @@ import { REPLACE_MUTANTS } from './replace-mutants.ts';
 import { REMOVAL_MUTANTS } from './removal-mutants.ts';
 import { SILENCE_MUTANTS } from './silence-mutants.ts';
 import { SWEEP_MUTANTS } from './sweep-mutants.ts';
+import { GROUP_MUTANTS } from './group-mutants.ts';
 import { TRANSACTION_MUTANTS } from './transaction-mutants.ts';
 import { ZONE_MUTANTS } from './zone-mutants.ts';
 import { LOCK_MUTANTS } from './lock-mutants.ts';
@@ -1846,6 +1847,7 @@ export const MUTANTS: readonly Mutant[] = [
   ...SWEEP_MUTANTS,
   ...REMOVAL_MUTANTS,
   ...TRANSACTION_MUTANTS,
+  ...GROUP_MUTANTS,
   ...ZONE_MUTANTS,
   ...LOCK_MUTANTS,
   ...REVISION_MUTANTS,

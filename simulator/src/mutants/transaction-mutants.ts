@@ -41,14 +41,18 @@ export const TRANSACTION_MUTANTS: readonly Mutant[] = [
     and: [
       {
         file: ATTEMPT,
-        from: 'const first = yield* this.prepare(primary, undefined);',
-        to: `const id = String(100 * this.serial + primary).padStart(8);
-          const early = yield* this.env.scheduler.all(operations.flatMap((_, i) => (i === primary ? [] : [this.prepare(i, id)])));
-          const first = yield* this.prepare(primary, undefined);`,
+        from: 'const first = yield* this.prepare(primary);',
+        to: `const early = yield* this.env.scheduler.all(operations.flatMap((_, i) => (i === primary ? [] : [this.prepare(i)])));
+          const first = yield* this.prepare(primary);`,
       },
       {
         file: ATTEMPT,
-        from: 'yield* this.env.scheduler.all(others.map((i) => this.prepare(i, this.id)))',
+        from: 'undefined : this.id,',
+        to: 'undefined : String(100 * this.serial + this.primary).padStart(8),',
+      },
+      {
+        file: ATTEMPT,
+        from: 'yield* this.env.scheduler.all(others.map((i) => this.prepare(i)))',
         to: 'early.slice(0, others.length)',
       },
     ],

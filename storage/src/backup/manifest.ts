@@ -9,7 +9,7 @@ import { NoSuchFile, type Repository } from './repository/repository.ts';
 
 /** The content of `backup.json`. It is written last, so a folder without it is not a backup. */
 export interface Manifest {
-  readonly format: typeof FORMAT | typeof FORMAT_WITH_INTENTS;
+  readonly format: (typeof FORMATS)[number];
   readonly cluster: string;
   /** Identifies the cluster's name and key, which a cluster that is restored from this one may share. */
   readonly clusterMark: string;
@@ -44,6 +44,9 @@ export interface Manifest {
 export const FORMAT = 2;
 /** The same, with a row that has an intent. Releases up to 0.3.0 could not serve its key, and refuse this format. */
 export const FORMAT_WITH_INTENTS = 3;
+/** Likewise, with a row that a group of transactions holds, which 0.4.0 could not serve. */
+export const FORMAT_WITH_HOLDS = 4;
+const FORMATS = [FORMAT, FORMAT_WITH_INTENTS, FORMAT_WITH_HOLDS] as const;
 export const HEADER_BYTES = 8;
 export const MANIFEST_FILE = 'backup.json';
 export const ROWS_FILE = 'rows';
@@ -76,7 +79,7 @@ export async function readManifest(repository: Repository, folder: string): Prom
     const Unusable = error instanceof NoSuchFile ? NoManifest : BackupUnusable;
     throw new Unusable(`${location} is not a complete backup (${error.message}): use another one`);
   }
-  const isKnown = parsed['format'] === FORMAT || parsed['format'] === FORMAT_WITH_INTENTS;
+  const isKnown = FORMATS.some((format) => format === parsed['format']);
   if (typeof parsed['format'] === 'number' && !isKnown)
     throw new BackupUnusable(
       `${path} has format ${parsed['format']}: restore it with the version that made it`,

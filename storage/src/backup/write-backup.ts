@@ -6,6 +6,7 @@ import { hasServedTransactions } from '../core/backup/transaction-record.ts';
 import type { Store, Table } from '../core/store/store.ts';
 import {
   FORMAT,
+  FORMAT_WITH_HOLDS,
   FORMAT_WITH_INTENTS,
   HEADER_BYTES,
   type Manifest,
@@ -39,7 +40,7 @@ export async function writeBackup(options: BackupOptions): Promise<Manifest> {
   const { repository, folder, begun, origin, store, signal, progress } = options;
   const copied = { rows: 0, hints: 0, damaged: 0, bytes: 0 };
   let partOf: Manifest['partOf'];
-  const found = { intent: false, transactions: false };
+  const found = { intent: false, hold: false, transactions: false };
 
   async function* rows(): AsyncGenerator<Uint8Array> {
     let size: SliceSize;
@@ -52,6 +53,7 @@ export async function writeBackup(options: BackupOptions): Promise<Manifest> {
       if (piece === undefined) break;
       needsSlice = piece.isLastOfSlice;
       found.intent ||= piece.hasIntent;
+      found.hold ||= piece.hasHold;
       found.transactions ||= piece.intendsWrite;
       copied[piece.table] += piece.entries;
       copied.damaged += piece.damaged;
@@ -67,7 +69,7 @@ export async function writeBackup(options: BackupOptions): Promise<Manifest> {
   await repository.write(`${folder}/${ROWS_FILE}`, rows(), signal);
   const times = { begun: begun.toISOString(), done: new Date().toISOString() };
   const manifest: Manifest = {
-    format: found.intent ? FORMAT_WITH_INTENTS : FORMAT,
+    format: found.hold ? FORMAT_WITH_HOLDS : found.intent ? FORMAT_WITH_INTENTS : FORMAT,
     ...origin,
     disk: store.disk,
     ...times,

@@ -26,7 +26,7 @@ import { sipKey } from '@circlet/shared/hash/siphash.ts';
 import { keyAfter, prefixEnd } from '@circlet/shared/protocol/coordinator-node/listing.ts';
 import { fullKey, splitKey } from '@circlet/shared/ring/key.ts';
 import { resolved } from '@circlet/shared/transaction/resolve.ts';
-import { FORMAT_WITH_INTENTS } from '@circlet/storage/backup/manifest.ts';
+import { FORMAT } from '@circlet/storage/backup/manifest.ts';
 import type { NodeBackup } from '@circlet/storage/backup/read-backup.ts';
 import { filledStore } from '@circlet/storage/backup/restore-backup.ts';
 import { locate } from '@circlet/storage/core/hints/hint-ledger.ts';
@@ -127,7 +127,7 @@ async function storeOfPrimaries(
   keys: Iterable<Locator>,
   generation: string,
 ): Promise<Store> {
-  if (parts.every(({ manifest }) => manifest.format !== FORMAT_WITH_INTENTS)) return store;
+  if (parts.every(({ manifest }) => manifest.format === FORMAT)) return store;
   const primaries = new Set<string>();
   let isAnyLeftOut = false;
   for (const at of keys) {

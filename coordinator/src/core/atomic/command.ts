@@ -5,6 +5,7 @@ import { crc32 } from '@circlet/shared/hash/crc32.ts';
 import { CONDITION_TAGS_MAX, type ReceiptTerms } from '@circlet/shared/protocol/coordinator-node/atomic.ts';
 import type { TransactionStep, Turn } from '@circlet/shared/protocol/coordinator-node/transaction-step.ts';
 import type { FullKey } from '@circlet/shared/ring/key.ts';
+import type { Update } from '@circlet/shared/transaction/intent.ts';
 import { decodeBody, encodeBody, NO_META } from '../request/body.ts';
 import type { Command } from '../rpc/operation.ts';
 import type { AtomicAction, AtomicCondition, RequestIdentity, StepAction } from './contract.ts';
@@ -45,19 +46,35 @@ export function commandOf(
 
 export interface StepFields {
   /** For a prepare. */
-  readonly action?: StepAction | { readonly kind: 'check'; readonly condition: AtomicCondition | undefined };
+  readonly action?:
+    | StepAction
+    | Hold
+    | { readonly kind: 'check'; readonly condition: AtomicCondition | undefined };
   readonly writer?: Writer;
   readonly turn?: Turn | undefined;
+  /** For the commit and the applies of a group. */
+  readonly updates?: readonly Update[] | undefined;
 }
 
-/** A check is sent as a get with a condition, and every step but a prepare as a plain get. */
+/** What a group prepares: it only keeps the key as it is (rule 59). */
+export interface Hold {
+  readonly kind: 'hold';
+  readonly condition?: undefined;
+}
+
+/** A check is sent as a get with a condition, a hold as a put that needs free space, and every other step as a plain get. */
 export function commandOfStep(
   scope: Scope,
   key: FullKey,
   step: TransactionStep,
   fields: StepFields,
 ): Command {
-  const { action, writer, turn } = fields;
+  const { action, writer, turn, updates } = fields;
+  if (action?.kind === 'hold') {
+    // The clocks of the members decide what has expired, each in its turn.
+    const command = commandOf(scope, key, { kind: 'get' }, writer);
+    return { ...command, action: 'put', condition: 'tags', atMs: 0, step, turn, updates: [] };
+  }
   if (action !== undefined && action.kind !== 'check')
     return { ...commandOf(scope, key, action, writer), step, turn };
   return {
@@ -65,6 +82,7 @@ export function commandOfStep(
     ...conditionFieldsOf(action?.condition),
     step,
     turn,
+    updates,
   };
 }
 

@@ -1,5 +1,6 @@
 import { must } from '@circlet/shared/assert.ts';
 import type { ProposeReply } from '@circlet/shared/protocol/coordinator-node/atomic.ts';
+import { SMALL_BYTES_MAX } from '@circlet/shared/protocol/limits.ts';
 import { positionOf } from '@circlet/shared/ring/position.ts';
 import { callback, caught, Failed, type Flow } from '../flow/flow.ts';
 import type { ActiveRequests } from '../request/active-requests.ts';
@@ -110,6 +111,13 @@ export class ConsensusRun {
     if (report.kind === 'oversize') operations.largeKeys.learn(subject.key, report.bytes);
     if (report.kind === 'chosen' && operation.allowance !== undefined)
       requests.correctSizeEstimate(subject.key, operation.allowance / 2, report.reply.state.length);
+    // Otherwise the apply would first be told the size of the updates, and the next group's hold would overtake it.
+    if (
+      report.kind === 'chosen' &&
+      this.command.updates !== undefined &&
+      report.reply.state.length > SMALL_BYTES_MAX
+    )
+      operations.largeKeys.learn(subject.key, report.reply.state.length);
     if (report.kind === 'oversize' || report.kind === 'blocked') this.releaseMemory();
     else if (this.hasBegun) {
       const code = report.kind === 'chosen' ? 'met' : report.failure.code;

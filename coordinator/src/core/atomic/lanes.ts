@@ -12,6 +12,11 @@ export interface Writer {
 
 export const NO_WRITER: Writer = { identity: undefined, lane: 0, number: 0 };
 
+export interface Lane {
+  readonly writer: Writer;
+  release(): void;
+}
+
 /**
  * Assigns lanes to writes without an Idempotency-Key. A lane is a writer with one request at a time on a key,
  * and so has one receipt there (rule 29). Each write takes the lowest free lane, so a key has as many of this
@@ -30,16 +35,26 @@ export class Lanes {
     write: (writer: Writer) => Flow<T>,
   ): Flow<T> {
     if (identity !== undefined) return yield* write({ identity, lane: 0, number: 0 });
+    const lane = this.take(key);
+    try {
+      return yield* write(lane.writer);
+    } finally {
+      lane.release();
+    }
+  }
+
+  take(key: FullKey): Lane {
     const prefix = prefixOf(positionOf(key));
     const lanes = this.taken.get(prefix) ?? [];
     const lane = lanes.includes(false) ? lanes.indexOf(false) : lanes.length;
     lanes[lane] = true;
     this.taken.set(prefix, lanes);
-    try {
-      return yield* write({ identity, lane, number: ++this.lastNumber });
-    } finally {
-      lanes[lane] = false;
-      if (!lanes.includes(true)) this.taken.delete(prefix);
-    }
+    return {
+      writer: { identity: undefined, lane, number: ++this.lastNumber },
+      release: () => {
+        lanes[lane] = false;
+        if (!lanes.includes(true)) this.taken.delete(prefix);
+      },
+    };
   }
 }

@@ -4,14 +4,14 @@ import type { Commit, Intent } from '@circlet/shared/transaction/intent.ts';
 import { callback, caught, type Failed, type Flow, unlessFailed } from '../flow/flow.ts';
 import type { Scheduler } from '../flow/scheduler.ts';
 import type { Cycle } from '../cycle.ts';
-import { commandOfStep } from './command.ts';
+import { commandOfStep, type StepFields } from './command.ts';
 import type { Registers } from './registers.ts';
 import type { Voted } from './results.ts';
 import { settlingScope } from './scope.ts';
 
 /** An intent on a key. */
 export type Held = Commit['others'][number];
-type Transaction = Pick<Intent, 'primary' | 'id'>;
+type Transaction = Pick<Intent, 'primary' | 'id' | 'updates'>;
 
 /** The pauses between two reads of a key that a request waits for. They grow with the wait. */
 const POLL_MS = { min: 1, max: 50 };
@@ -74,11 +74,11 @@ export class Settler {
   *settle(transaction: Transaction, held: readonly Held[]): Flow<'applied' | 'dropped'> {
     const { primary, id } = transaction;
     const abort = yield* this.run(primary, { kind: 'abort', id, refusal: undefined });
-    const commit = abort.reply.verdict === 'committed' ? abort.value.intent?.commit : undefined;
+    const { commit, updates } = (abort.reply.verdict === 'committed' ? abort.value.intent : undefined) ?? {};
     // A prepare that has run again after its apply carries the transaction's id too. Applying it would count it twice.
     const named = new Set([id, ...(commit?.others ?? []).map(({ mark }) => mark)]);
     const dropped = yield* caught(this.drop(held.filter(({ mark }) => !named.has(mark))));
-    if (commit !== undefined) yield* this.once(`apply ${id}`, this.apply(transaction, commit));
+    if (commit !== undefined) yield* this.once(`apply ${id}`, this.apply({ primary, id, updates }, commit));
     unlessFailed(dropped);
     return commit === undefined ? 'dropped' : 'applied';
   }
@@ -87,10 +87,15 @@ export class Settler {
    * The primary is last, because the decision goes with its intent. If it went first, whoever met one of the others would
    * find no commit, and drop it. `onSending` gets each key when its step begins.
    */
-  *apply({ primary, id }: Transaction, commit: Commit, onSending?: (key: FullKey) => void): Flow<void> {
+  *apply(
+    { primary, id, updates }: Transaction,
+    commit: Commit,
+    onSending?: (key: FullKey) => void,
+  ): Flow<void> {
     const applyTo = ({ key, mark }: Held): Flow<Voted> => {
       onSending?.(key);
-      return this.run(key, { kind: 'apply', mark, revision: commit.revision });
+      const own = updates?.filter((update) => update.mark === mark);
+      return this.run(key, { kind: 'apply', mark, revision: commit.revision }, { updates: own });
     };
     (yield* this.scheduler.all(commit.others.map(applyTo))).forEach(unlessFailed);
     yield* applyTo({ key: primary, mark: id });
@@ -98,12 +103,12 @@ export class Settler {
 
   /** The caller knows that no commit will ever name these intents. */
   *drop(held: readonly Held[], turn?: Turn): Flow<void> {
-    const drops = held.map(({ key, mark }) => this.run(key, { kind: 'drop', mark }, turn));
+    const drops = held.map(({ key, mark }) => this.run(key, { kind: 'drop', mark }, { turn }));
     (yield* this.scheduler.all(drops)).forEach(unlessFailed);
   }
 
-  private run(key: FullKey, step: TransactionStep, turn?: Turn): Flow<Voted> {
+  private run(key: FullKey, step: TransactionStep, fields: StepFields = {}): Flow<Voted> {
     const scope = settlingScope(this.cycle.nowMs);
-    return this.registers.propose(scope, commandOfStep(scope, key, step, { turn }));
+    return this.registers.propose(scope, commandOfStep(scope, key, step, fields));
   }
 }

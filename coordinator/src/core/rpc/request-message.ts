@@ -74,5 +74,6 @@ function proposeMessage(
     ifRevision: command.ifRevision,
     step,
     turn: command.turn,
+    updates: command.updates,
   } as Message;
 }

@@ -8,21 +8,26 @@ import type {
   Turn,
 } from '@circlet/shared/protocol/coordinator-node/transaction-step.ts';
 import type { FullKey } from '@circlet/shared/ring/key.ts';
-import { type Commit, COMMIT_ENTRY_BYTES, type Intent } from '@circlet/shared/transaction/intent.ts';
+import type { Commit, Intent, Update } from '@circlet/shared/transaction/intent.ts';
+import { bytesOfList } from '@circlet/shared/transaction/steps.ts';
 import { commandOfStep, type StepFields } from '../atomic/command.ts';
+import { clockFor } from '../atomic/expiry-clock.ts';
 import type { Writer } from '../atomic/lanes.ts';
 import type { Voted } from '../atomic/results.ts';
 import type { Scope } from '../atomic/scope.ts';
 import type { Held } from '../atomic/settler.ts';
 import { caught, Failed, type Flow, unlessFailed } from '../flow/flow.ts';
 import { unsent } from '../request/run.ts';
-import { primaryOf, type TransactionOperation, type TransactionResult } from './contract.ts';
+import type { TransactionOperation, TransactionResult } from './contract.ts';
+import type { Copies } from './copies.ts';
 import type { TransactionEnv } from './env.ts';
 import { checksHold, countingIn, FailedAt, refusalOf, refused, resultAtPrimary } from './results.ts';
 
 export interface AttemptOptions {
   readonly scope: Scope;
   readonly operations: readonly TransactionOperation[];
+  /** The position of the operation whose key holds the decision. */
+  readonly primary: number;
   readonly writer: Writer;
   readonly trace: string;
   /** How many attempts the request has made before. */
@@ -56,13 +61,18 @@ export class Attempt {
   private readonly options: AttemptOptions;
   private readonly primary: number;
   private readonly serial: number;
+  private readonly copies: Copies | undefined;
+  /** What a group has sent with its commit. */
+  private updates: readonly Update[] | undefined;
   /** While it is `open`, no commit has been sent. */
   private decision: 'open' | 'aborted' | 'unknown' | Commit = 'open';
 
-  constructor(env: TransactionEnv, options: AttemptOptions) {
+  /** The member of a group takes its steps on `copies`, and not at the keys' leads. */
+  constructor(env: TransactionEnv, options: AttemptOptions, copies?: Copies) {
     this.env = env;
     this.options = options;
-    this.primary = primaryOf(options.operations);
+    this.copies = copies;
+    this.primary = options.primary;
     this.serial = env.cycle.nextId();
   }
 
@@ -71,12 +81,12 @@ export class Attempt {
     const { operations } = this.options;
     // If another key were first, a request that it blocks would find no id on the primary and drop the intent. The
     // transaction could still commit, without that key.
-    const first = yield* this.prepare(primary, undefined);
+    const first = yield* this.prepare(primary);
     if (first.reply.verdict === 'blocked') return 'blocked';
     if (first.reply.verdict !== 'prepared') return this.resultOf(first, undefined);
 
     const others = [...operations.keys()].filter((i) => i !== primary);
-    const rest = yield* this.env.scheduler.all(others.map((i) => this.prepare(i, this.id)));
+    const rest = yield* this.env.scheduler.all(others.map((i) => this.prepare(i)));
     const prepares = rest.toSpliced(primary, 0, first);
     for (const [i, prepare] of prepares.entries()) {
       const refusal = prepare instanceof Failed ? undefined : refusalOf(prepare, operations, i);
@@ -108,39 +118,41 @@ export class Attempt {
     if (decision === 'aborted') return settler.drop(this.heldBesidesPrimary, turn);
     // The commit may have been chosen although its reply is lost, and a get may already have shown its values.
     if (decision === 'unknown') return settler.settle(intent, this.held);
-    return settler.apply(intent, decision, onSending);
+    return settler.apply({ ...intent, updates: this.updates }, decision, onSending);
   }
 
-  private *prepare(index: number, id: string | undefined): Flow<Voted> {
+  *prepare(index: number, scope = this.options.scope): Flow<Voted> {
     assert(this.decision === 'open', 'an attempt prepares nothing after its decision');
-    assert((id === undefined) === (index === this.primary), "every intent but the primary's is given the id");
     const { operations, leaseMs, trace, turn } = this.options;
     const { key, action } = this.operationAt(index);
     const toCommit = index === this.primary ? operations : [];
     const step = {
       kind: 'prepare' as const,
       primary: this.operationAt(this.primary).key,
-      id,
+      id: index === this.primary ? undefined : this.id,
       attempt: this.serial,
       index,
       leaseMs,
       trace,
-      listBytes: toCommit.reduce((sum, each) => sum + each.key.length + COMMIT_ENTRY_BYTES, 0),
+      listBytes: bytesOfList(toCommit.map((each) => each.key)),
       counters: countingIn(toCommit).length,
     };
-    const result = yield* this.run(index, step, { action, turn });
+    const result = yield* this.run(index, step, { action, turn }, scope);
     const { reply, value } = result;
-    if (reply.verdict === 'prepared' && index === this.primary)
-      this.env.keys.registers.unlessDamaged('none', () => requireIntent(value));
-    if (reply.verdict === 'prepared') this.values[index] = value;
+    if (reply.verdict === 'prepared')
+      this.values[index] = this.env.keys.registers.unlessDamaged('none', () => requireIntent(value, action));
     if (reply.verdict === 'blocked')
       this.obstacles.push({ operation: index, key, intent: value.intent, ageMs: reply.detail });
     return result;
   }
 
-  private *commit(): Flow<AttemptResult> {
+  /** A group's commit has `updates`, and names only the keys that it could hold. */
+  *commit(scope = this.options.scope, updates?: readonly Update[]): Flow<AttemptResult> {
     assert(this.decision === 'open', 'an attempt sends one commit or one abort');
-    assert(this.obstacles.length === 0, 'an attempt that was blocked does not commit');
+    assert(
+      this.obstacles.length === 0 || updates !== undefined,
+      'a transaction that was blocked does not commit',
+    );
     const { id, primary } = this;
     const writes = this.values.flatMap(({ intent }) => intent?.write ?? []);
     const commit = {
@@ -150,7 +162,8 @@ export class Attempt {
     const counters = writes.flatMap(({ counter }) => counter ?? []);
     // From here on the commit may be chosen, so `cleanUp` must not drop the intents, even if this step fails.
     this.decision = 'unknown';
-    const result = yield* this.run(primary, { kind: 'commit', id, commit, counters });
+    this.updates = updates;
+    const result = yield* this.run(primary, { kind: 'commit', id, commit, counters }, { updates }, scope);
     if (result.reply.verdict === 'committed') this.decision = commit;
     if (result.reply.verdict !== 'gone') return this.resultOf(result, id);
     this.decision = 'aborted';
@@ -177,9 +190,15 @@ export class Attempt {
     return refusal === undefined ? checksHold(this.options.operations) : refused(refusal, result);
   }
 
-  private *run(operation: number, step: TransactionStep, fields?: StepFields): Flow<Voted> {
-    const { scope, writer, number } = this.options;
+  private *run(
+    operation: number,
+    step: TransactionStep,
+    fields?: StepFields,
+    scope = this.options.scope,
+  ): Flow<Voted> {
+    const { writer, number } = this.options;
     const command = commandOfStep(scope, this.operationAt(operation).key, step, { ...fields, writer });
+    if (this.copies !== undefined) return this.copies.run(command, clockFor(this.env.ring(), command.atMs));
     const label = { name: step.kind, attempt: number, operation };
     const voted = yield* caught(this.env.keys.registers.propose(scope, command, { label }));
     if (!(voted instanceof Failed)) return voted;
@@ -189,10 +208,11 @@ export class Attempt {
 
   private resultOf(atPrimary: Voted, id: string | undefined): TransactionResult {
     const { registers } = this.env.keys;
-    return registers.unlessDamaged('unknown', () => resultAtPrimary(atPrimary, this.options.operations, id));
+    const { operations, primary } = this.options;
+    return registers.unlessDamaged('unknown', () => resultAtPrimary(atPrimary, operations, primary, id));
   }
 
-  private get id(): string {
+  get id(): string {
     return must(this.values[this.primary]?.intent, 'the primary is prepared first').mark;
   }
 
@@ -215,8 +235,11 @@ export class Attempt {
   }
 }
 
-function requireIntent({ intent }: RegisterValue): void {
-  if (intent === undefined) throw new DecodeError('a prepared key without an intent');
+function requireIntent(value: RegisterValue, { kind }: TransactionOperation['action']): RegisterValue {
+  const { intent } = value;
+  if (intent === undefined || (kind !== 'check' && intent.write === undefined))
+    throw new DecodeError('a prepared key without its intent');
+  return value;
 }
 
 function higher(a: Revision, b: Revision): Revision {

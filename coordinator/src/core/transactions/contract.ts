@@ -1,4 +1,5 @@
 import type { FullKey } from '@circlet/shared/ring/key.ts';
+import type { Hold } from '../atomic/command.ts';
 import type {
   AtomicFailure,
   AtomicPut,
@@ -23,7 +24,8 @@ export interface TransactionRequest extends RequestBase {
 
 export interface TransactionOperation {
   readonly key: FullKey;
-  readonly action: StepAction | Check;
+  /** Only the attempt of a group has holds. */
+  readonly action: StepAction | Check | Hold;
 }
 
 export interface Check {
@@ -61,6 +63,8 @@ export interface AttemptReport {
   readonly outcome: 'committed' | 'refused' | 'failed' | 'blocked' | 'aborted';
   /** The positions of the blocked operations, each with the `trace` of the transaction in its way, or an empty one. */
   readonly blocked: readonly { readonly operation: number; readonly trace: string }[];
+  /** Set if a group has made the attempt: how many transactions it has run, and the `trace` of its leader, which has its steps. */
+  readonly group?: { readonly size: number; readonly trace: string } | undefined;
 }
 
 export interface TransactionResponse extends ResponseBase {

@@ -1,9 +1,30 @@
+import type { RegisterValue } from '@circlet/shared/atomic/register.ts';
 import type { Ring } from '@circlet/shared/ring/topology.ts';
 import type { Dispatcher } from '../admission/dispatcher.ts';
 import type { AtomicKeys } from '../atomic/atomic-keys.ts';
+import type { Scope } from '../atomic/scope.ts';
+import type { Flow } from '../flow/flow.ts';
 import type { Scheduler } from '../flow/scheduler.ts';
 import type { Cycle } from '../cycle.ts';
+import type { AttemptReport, TransactionRequest, TransactionResult } from './contract.ts';
 import type { KeyQueues } from './key-queues.ts';
+
+/** A transaction, as a group sees it. */
+export interface Member {
+  readonly request: TransactionRequest;
+  readonly scope: Scope;
+  /** Set once a group has run it. */
+  share: Share | undefined;
+}
+
+/** A member's part in a group. */
+export interface Share {
+  /** What its keys held in its turn. */
+  readonly values: readonly RegisterValue[];
+  /** Waits for the group's commit. After `aborted` the member has had no effect, and can try again. */
+  result(): Flow<TransactionResult | 'aborted'>;
+  report(): AttemptReport['group'];
+}
 
 /** What the transactions of one coordinator share. */
 export interface TransactionEnv {
@@ -11,6 +32,8 @@ export interface TransactionEnv {
   readonly scheduler: Scheduler;
   readonly keys: AtomicKeys;
   readonly dispatcher: Dispatcher;
-  readonly queues: KeyQueues;
+  readonly queues: KeyQueues<Member>;
+  /** Whether no node is known to run a release without groups. */
+  mayGroup(): boolean;
   ring(): Ring;
 }

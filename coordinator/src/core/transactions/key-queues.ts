@@ -1,21 +1,27 @@
 import { must } from '@circlet/shared/assert.ts';
 import { latin1 } from '@circlet/shared/codec/bytes.ts';
 import type { FullKey } from '@circlet/shared/ring/key.ts';
+import { TRANSACTION_KEYS_MAX } from '@circlet/shared/transaction/limits.ts';
 
 /** A transaction's place in the queues of all its keys. */
-export interface Place {
+export interface Place<Member> {
   /** Counts up in the order of arrival. */
   readonly number: number;
   /** The keys that it has not left, as binary strings. */
   readonly names: Set<string>;
+  /** Those of them that it has only for its followers. */
+  borrowed: string[];
+  /** Undefined if the transaction must run alone. */
+  member: Member | undefined;
   isRunning: boolean;
+  /** Ends its wait, because it has its keys or a group has taken it along. */
   onStart?: () => void;
 }
 
-interface KeyQueue {
-  running: Place | undefined;
+interface KeyQueue<Member> {
+  running: Place<Member> | undefined;
   /** In order of arrival. */
-  readonly waiting: Set<Place>;
+  readonly waiting: Set<Place<Member>>;
 }
 
 /**
@@ -25,10 +31,12 @@ interface KeyQueue {
  * A waiting transaction holds nothing: a later one overtakes it if its own keys are free. Otherwise an order that is far back
  * at a bestseller would hold up all orders of its other items. But a transaction that waits only for those that have
  * overtaken it reserves its keys, or small transactions could starve a large one.
+ *
+ * A transaction that starts also borrows the free keys of those that wait for it, its followers, so that all can run as a group.
  */
-export class KeyQueues {
+export class KeyQueues<Member> {
   /** By key, as a binary string. */
-  private readonly queues = new Map<string, KeyQueue>();
+  private readonly queues = new Map<string, KeyQueue<Member>>();
   private lastNumber = 0;
 
   /** Returns how many transactions use the key or wait for it. */
@@ -37,14 +45,15 @@ export class KeyQueues {
     return queue === undefined ? 0 : queue.waiting.size + Number(queue.running !== undefined);
   }
 
+  waitingFor(key: FullKey): Iterable<Place<Member>> {
+    return this.queues.get(latin1(key))?.waiting ?? [];
+  }
+
   /** The place is running at once if it can. */
-  join(keys: readonly FullKey[]): Place {
-    const place = {
-      number: ++this.lastNumber,
-      names: new Set(keys.map((key) => latin1(key))),
-      isRunning: false,
-    };
-    for (const name of place.names) {
+  join(keys: readonly FullKey[], member?: Member): Place<Member> {
+    const names = new Set(keys.map((key) => latin1(key)));
+    const place = { number: ++this.lastNumber, names, borrowed: [], member, isRunning: false };
+    for (const name of names) {
       const queue = this.queues.get(name) ?? { running: undefined, waiting: new Set() };
       queue.waiting.add(place);
       this.queues.set(name, queue);
@@ -54,16 +63,57 @@ export class KeyQueues {
   }
 
   /** Leaves one key, or by default all. Does nothing for a key that the place has left before. */
-  leave(place: Place, key?: FullKey): void {
-    const names = (key === undefined ? [...place.names] : [latin1(key)]).filter((name) =>
-      place.names.delete(name),
-    );
+  leave(place: Place<Member>, key?: FullKey): void {
+    this.leaveNames(place, key === undefined ? [...place.names] : [latin1(key)]);
+  }
+
+  /** Borrows keys for as many followers as a group has room for. Those that arrived first go first. */
+  borrow(leader: Place<Member>): void {
+    if (leader.member === undefined) return;
+    // The set grows during the loop, so the followers of followers count too.
+    for (const held of leader.names)
+      for (const place of this.queueOf(held).waiting) {
+        if (place.member === undefined || !this.mayStart(place, leader)) continue;
+        const names = [...place.names].filter((name) => !leader.names.has(name));
+        if (leader.names.size + names.length > TRANSACTION_KEYS_MAX) return;
+        for (const name of names) {
+          leader.names.add(name);
+          leader.borrowed.push(name);
+          this.queueOf(name).running = leader;
+        }
+      }
+  }
+
+  returnBorrowed(leader: Place<Member>): void {
+    this.leaveNames(leader, leader.borrowed.splice(0));
+  }
+
+  /** Returns the places that can be members of a group and wait only for this one, in order of arrival. */
+  followersOf(leader: Place<Member>): readonly Place<Member>[] {
+    const waiting = new Set([...leader.names].flatMap((name) => [...this.queueOf(name).waiting]));
+    return [...waiting]
+      .filter(
+        ({ member, names }) => member !== undefined && [...names].every((name) => leader.names.has(name)),
+      )
+      .toSorted((a, b) => a.number - b.number);
+  }
+
+  /** Ends the wait of a follower that a group has run. */
+  takeAlong(follower: Place<Member>): void {
+    this.leave(follower);
+    follower.onStart?.();
+  }
+
+  private leaveNames(place: Place<Member>, all: readonly string[]): void {
+    const names = all.filter((name) => place.names.delete(name));
     for (const name of names) {
       const queue = this.queueOf(name);
       if (queue.running === place) queue.running = undefined;
       else queue.waiting.delete(place);
     }
-    for (const name of names) this.passOn(name);
+    // The oldest goes first, because it borrows what the others would need to start.
+    const firstAt = (name: string): number => this.queueOf(name).waiting.values().next().value?.number ?? 0;
+    for (const name of names.toSorted((a, b) => firstAt(a) - firstAt(b))) this.passOn(name);
   }
 
   private passOn(name: string): void {
@@ -73,15 +123,17 @@ export class KeyQueues {
     for (const place of waiting) if (this.mayStart(place)) return this.start(place);
   }
 
-  private mayStart(place: Place): boolean {
+  /** The keys of `leader` count as free. */
+  private mayStart(place: Place<Member>, leader?: Place<Member>): boolean {
     return [...place.names].every((name) => {
       const { running, waiting } = this.queueOf(name);
+      if (running !== undefined) return running === leader;
       const [first = place] = waiting;
-      return running === undefined && (first === place || !this.hasReserved(first));
+      return first === place || !this.hasReserved(first);
     });
   }
 
-  private hasReserved(place: Place): boolean {
+  private hasReserved(place: Place<Member>): boolean {
     return [...place.names].every((name) => {
       const { running, waiting } = this.queueOf(name);
       const [first] = waiting;
@@ -89,17 +141,18 @@ export class KeyQueues {
     });
   }
 
-  private start(place: Place): void {
+  private start(place: Place<Member>): void {
     for (const name of place.names) {
       const queue = this.queueOf(name);
       queue.waiting.delete(place);
       queue.running = place;
     }
     place.isRunning = true;
+    this.borrow(place);
     place.onStart?.();
   }
 
-  private queueOf(name: string): KeyQueue {
+  private queueOf(name: string): KeyQueue<Member> {
     return must(this.queues.get(name), 'a place is in the queues of its keys');
   }
 }

@@ -18,3 +18,11 @@ export function earlierProcesses(cluster: ClusterState): readonly string[] {
   }
   return [...names].toSorted();
 }
+
+/** Whether every node that has ever answered reads the holds of groups. Their leads look out for earlier coordinators (rule 59). */
+export function canAllNodesGroup(cluster: ClusterState): boolean {
+  return cluster.members.every(
+    ({ name, peer, status }) =>
+      peer.can('groups') || status.lastReport === undefined || cluster.ring?.isRemoved(name) === true,
+  );
+}

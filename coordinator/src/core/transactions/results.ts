@@ -13,7 +13,6 @@ import type { Failure } from '../client.ts';
 import { Failed } from '../flow/flow.ts';
 import { isHeld, phaseOf } from '../locks/ownership.ts';
 import {
-  primaryOf,
   type TransactionFailed,
   type TransactionFailure,
   type TransactionOperation,
@@ -28,16 +27,16 @@ export function countingIn(operations: readonly TransactionOperation[]): readonl
 }
 
 /**
- * Converts a verdict of the primary that ends the request. `id` is that of the present attempt. A first response and a
+ * Converts a verdict of the primary, the key of `operation`, that ends the request. `id` is that of the present attempt. A first response and a
  * repeated one both come from the receipt, so they cannot differ.
  */
 export function resultAtPrimary(
   voted: Voted,
   operations: readonly TransactionOperation[],
+  operation: number,
   id: string | undefined,
 ): TransactionResult {
   const { verdict, detail } = voted.reply;
-  const operation = primaryOf(operations);
   if (verdict === 'sequence_passed' || verdict === 'idempotency_mismatch')
     return { kind: 'failed', failure: { code: verdict }, operation };
   if (verdict === 'history_full')

@@ -12,14 +12,15 @@ import { lastStartOf, type Scope } from '../atomic/scope.ts';
 import { contended } from '../client.ts';
 import { caught, Failed, type Flow, unlessFailed } from '../flow/flow.ts';
 import { unsent } from '../request/run.ts';
-import { Attempt, type AttemptResult } from './attempt.ts';
+import { Attempt, type AttemptOptions, type AttemptResult, type Obstacle } from './attempt.ts';
 import {
   type AttemptReport,
   primaryOf,
   type TransactionRequest,
   type TransactionResult,
 } from './contract.ts';
-import type { TransactionEnv } from './env.ts';
+import type { Member, Share, TransactionEnv } from './env.ts';
+import { Group } from './group.ts';
 import type { Place } from './key-queues.ts';
 import { FailedAt } from './results.ts';
 
@@ -30,17 +31,18 @@ const BACKOFF_MS_MAX = 50;
 /** Asking for a turn leaves keys idle, so a transaction first tries this often without. */
 const ATTEMPTS_WITHOUT_TURN = 5;
 
-/** One request's transaction. It waits behind its coordinator's others, and makes attempts until one ends it (rule 54). */
-export class Transaction {
+/** One request's transaction. It waits behind its coordinator's others, and makes attempts until one ends it (rule 54), unless a group takes it along (rule 59). */
+export class Transaction implements Member {
   readonly attempts: AttemptReport[] = [];
+  readonly request: TransactionRequest;
+  readonly scope: Scope;
+  share: Share | undefined;
   private readonly env: TransactionEnv;
-  private readonly request: TransactionRequest;
-  private readonly scope: Scope;
   private readonly ticket: Ticket;
   private readonly keys: readonly FullKey[];
-  private place: Place | undefined;
-  /** The attempt that has produced the result. */
-  private last: Attempt | undefined;
+  private place: Place<Member> | undefined;
+  /** Its own attempt, or the group that it leads, that has produced the result. */
+  private last: Attempt | Group | undefined;
 
   constructor(env: TransactionEnv, request: TransactionRequest, scope: Scope, ticket: Ticket) {
     this.env = env;
@@ -52,18 +54,22 @@ export class Transaction {
 
   /** After a success: what the keys held while the transaction had them all. */
   get values(): readonly RegisterValue[] {
-    return must(this.last, 'a success has an attempt').values;
+    const { share, last } = this;
+    return must(share ?? (last instanceof Attempt ? last : undefined), 'a success has an attempt').values;
   }
 
   *decide(): Flow<TransactionResult> {
     const { operations, identity } = this.request;
     yield* this.waitForTurn();
-    if (this.stalledKeys.length === 0) yield* this.takeKeys();
-    // The owners may also have gone while it waited.
-    if (this.stalledKeys.length > 0) {
-      this.leave();
-      yield* this.waitForOwners();
-      yield* this.takeKeys();
+    for (;;) {
+      yield* this.waitForKeys();
+      if (this.share === undefined) break;
+      const beganMs = this.env.cycle.nowMs;
+      const result = yield* caught(this.share.result());
+      this.record(result, beganMs, []);
+      if (result !== 'aborted') return unlessFailed(result);
+      this.share = undefined;
+      if (this.env.cycle.nowMs >= lastStartOf(this.scope)) throw new Failed(contended('none'));
     }
     const primary = must(this.keys[primaryOf(operations)], 'a transaction has a key');
     return yield* this.env.keys.lanes.asWriter(primary, identity, (writer) => this.makeAttempts(writer));
@@ -74,7 +80,7 @@ export class Transaction {
    * that to the same lead. If it overtakes it, it is only blocked.
    */
   *cleanUp(): Flow<void> {
-    if (this.last !== undefined) yield* this.last.cleanUp(undefined, (key) => this.leave(key));
+    if (this.last !== undefined) yield* this.last.cleanUp(undefined, (key?: FullKey) => this.leave(key));
     this.leave();
   }
 
@@ -103,9 +109,20 @@ export class Transaction {
     });
   }
 
-  /** Waits until no other transaction of this coordinator uses its keys. */
+  private *waitForKeys(): Flow<void> {
+    if (this.stalledKeys.length === 0) yield* this.takeKeys();
+    // The owners may also have gone while it waited.
+    if (this.share !== undefined || this.stalledKeys.length === 0) return;
+    this.leave();
+    yield* this.waitForOwners();
+    yield* this.takeKeys();
+  }
+
+  /** Waits until no other transaction of this coordinator uses its keys, or a group has run it. */
   private *takeKeys(): Flow<void> {
-    const place = (this.place = this.env.queues.join(this.keys));
+    // An explanation shows the transaction's own steps.
+    const member = this.request.isExplained === true ? undefined : this;
+    const place = (this.place = this.env.queues.join(this.keys, member));
     if (place.isRunning) return;
     const terms = { cause: 'key', untilMs: lastStartOf(this.scope), failure: contended('none') } as const;
     yield* this.env.dispatcher.wait(this.ticket, terms, (start) => {
@@ -142,27 +159,21 @@ export class Transaction {
   private *makeAttempts(writer: Writer): Flow<TransactionResult> {
     const { env, scope } = this;
     const { operations, trace = '', atMs } = this.request;
+    const primary = primaryOf(operations);
     let leaseMs = INTENT_LEASE_MS;
     let turn: Turn | undefined;
     for (let number = 0; ; number++) {
       const beganMs = env.cycle.nowMs;
-      const attempt = new Attempt(env, { scope, operations, writer, trace, number, leaseMs, turn });
+      const attempt = this.nextAttempt({ scope, operations, primary, writer, trace, number, leaseMs, turn });
       const result = yield* caught(attempt.decide());
       const tookMs = env.cycle.nowMs - beganMs;
-      this.attempts.push({
-        afterMs: Math.max(0, beganMs - (scope.deadlineMs - scope.timeoutMs)),
-        tookMs,
-        outcome: outcomeOf(result),
-        blocked: attempt.obstacles.map(({ operation, intent }) => ({
-          operation,
-          trace: intent?.trace ?? '',
-        })),
-      });
+      this.record(result, beganMs, attempt.obstacles);
       if (typeof result !== 'string') {
         this.last = attempt;
         return unlessFailed(result);
       }
 
+      this.share = undefined;
       env.cycle.log('debug', 'transaction_conflict');
       // With a fixed time, transactions on slow disks would abort each other forever.
       if (result === 'aborted') leaseMs = Math.min(INTENT_LEASE_MS_MAX, 2 * leaseMs);
@@ -173,10 +184,35 @@ export class Transaction {
     }
   }
 
+  /** Checks alone lead no group, because its commit would leave a receipt, and make a backup that is no cut torn. */
+  private nextAttempt(options: AttemptOptions): Attempt | Group {
+    const { env } = this;
+    const place = must(this.place, 'a transaction attempts once it has its keys');
+    const isWrite = options.operations.some(({ action }) => action.kind !== 'check');
+    env.queues.borrow(place);
+    const mayLead = isWrite && place.member !== undefined;
+    if (mayLead && env.queues.followersOf(place).length > 0 && env.mayGroup())
+      return new Group(env, this, place, options);
+    env.queues.returnBorrowed(place);
+    return new Attempt(env, options);
+  }
+
+  private record(result: AttemptResult | Failed, beganMs: number, obstacles: readonly Obstacle[]): void {
+    const { deadlineMs, timeoutMs } = this.scope;
+    this.attempts.push({
+      afterMs: Math.max(0, beganMs - (deadlineMs - timeoutMs)),
+      tookMs: this.env.cycle.nowMs - beganMs,
+      outcome: outcomeOf(result),
+      blocked: obstacles.map(({ operation, intent }) => ({ operation, trace: intent?.trace ?? '' })),
+      ...(this.share && { group: this.share.report() }),
+    });
+  }
+
   /** The intents go first. Transactions that waited with theirs in place would deadlock until one was settled. */
-  private *giveWay(attempt: Attempt, turn: Turn | undefined, backoffMsMax: number): Flow<void> {
-    const { scheduler, keys, cycle } = this.env;
+  private *giveWay(attempt: Attempt | Group, turn: Turn | undefined, backoffMsMax: number): Flow<void> {
+    const { scheduler, keys, cycle, queues } = this.env;
     yield* attempt.cleanUp(turn);
+    if (this.place !== undefined) queues.returnBorrowed(this.place);
     const waits = attempt.obstacles.map(({ key, intent, ageMs }) => keys.settler.waitFor(key, intent, ageMs));
     const failed = (yield* scheduler.all(waits)).find((each) => each instanceof Failed);
     yield* scheduler.sleep(new Prng(cycle.nextId() + cycle.nowMs * 1_000).next() * backoffMsMax);

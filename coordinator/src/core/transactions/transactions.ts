@@ -23,15 +23,16 @@ import {
 } from './contract.ts';
 import type { TransactionEnv } from './env.ts';
 import { KeyQueues } from './key-queues.ts';
-import { earlierProcesses } from './releases.ts';
+import { canAllNodesGroup, earlierProcesses } from './releases.ts';
 import { resultOfChecks, resultOfFailed } from './results.ts';
 import { readUnchanged, snapshotOf } from './snapshot.ts';
 import { Transaction } from './transaction.ts';
 
 /**
- * Serves transactions and snapshots (rules 48 to 54).
+ * Serves transactions and snapshots (rules 48 to 54, and 59).
  *
  *    Transaction -> Attempt -> AtomicKeys
+ *               \-> Group ---> Attempt, once for all members, and once in memory for each
  */
 export class Transactions {
   private readonly env: TransactionEnv;
@@ -55,6 +56,7 @@ export class Transactions {
       keys,
       dispatcher: requests.dispatcher,
       queues: new KeyQueues(),
+      mayGroup: () => canAllNodesGroup(clusterState),
       ring: () => must(clusterState.ring, 'requests are admitted only once a topology is known'),
     };
   }

@@ -13,6 +13,7 @@ import {
   varint,
   word,
 } from '../../codec/schema.ts';
+import { type Update, updatesSchema } from '../../transaction/intent.ts';
 import { BODY_BYTES_MAX, FRAME_BYTES_MAX, FULL_KEY_BYTES_MAX, REPLICAS_MAX } from '../limits.ts';
 import { withTail } from '../tail.ts';
 import { type TransactionStep, transactionStep, type Turn, turn } from './transaction-step.ts';
@@ -105,7 +106,14 @@ export const proposeStep = withTail(
     step: transactionStep,
     turn: optional(turn),
   }),
-  proposeTail,
+  {
+    ...proposeTail,
+    /**
+     * Set for the steps of a group (rule 59): all updates with its commit, the key's own with an apply, and none with a prepare.
+     * That prepare comes with an empty list of tags, so a lead that ignores this field refuses it.
+     */
+    updates: { tag: 194, schema: updatesSchema },
+  },
 );
 
 /**
@@ -146,7 +154,7 @@ export const proposeReply = struct(replyFields);
 
 /**
  * The reply to a step, and to any write that is `blocked` by an intent. `detail` is then the intent's age in milliseconds,
- * as it is for a get. `gone`: the key has no intent with that mark.
+ * as it is for a get. After a group's hold, it is how long the lead keeps receipts. `gone`: the key has no intent with that mark.
  */
 export const stepReply = struct({
   ...replyFields,
@@ -192,6 +200,7 @@ export type Propose = Omit<Infer<typeof proposeTtl>, 'ttlIf'> & {
   readonly ttlIf?: TtlCondition | undefined;
   readonly step?: TransactionStep | undefined;
   readonly turn?: Turn | undefined;
+  readonly updates?: readonly Update[] | undefined;
 };
 /** Either reply. */
 export type ProposeReply = Infer<typeof stepReply>;

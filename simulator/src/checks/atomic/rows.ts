@@ -170,5 +170,5 @@ export function isAtOrAfter(vote: StoredVote, version: Version): boolean {
 
 /** A get shows a transaction's write as soon as the primary has committed. Until the apply, only its intent holds it. */
 function isIntended({ intended }: StoredVote, { etag, revision }: Version): boolean {
-  return intended !== undefined && intended.etag === etag && intended.leastRevision <= revision;
+  return intended !== undefined && (intended.etag ?? etag) === etag && intended.leastRevision <= revision;
 }

@@ -1,7 +1,7 @@
 import { decodeBody } from '@circlet/coordinator/core/request/body.ts';
 import { must } from '@circlet/shared/assert.ts';
 import { type Ballot, compareBallots } from '@circlet/shared/atomic/ballot.ts';
-import { registerOf, valueOf } from '@circlet/shared/atomic/register.ts';
+import { registerOf, type RegisterValue, valueOf } from '@circlet/shared/atomic/register.ts';
 import { revisionNumber } from '@circlet/shared/atomic/revision.ts';
 import { emptyState, type KeyState, type Sibling } from '@circlet/shared/causality/key-state.ts';
 import { type Intent, isOnPrimary } from '@circlet/shared/transaction/intent.ts';
@@ -21,7 +21,8 @@ export interface StoredVote {
 }
 
 export interface IntendedVersion {
-  readonly etag: string;
+  /** Undefined for the hold of a group, whose primary alone knows the version. */
+  readonly etag: string | undefined;
   /** The commit raises it to the highest revision among the transaction's keys. */
   readonly leastRevision: bigint;
 }
@@ -41,20 +42,25 @@ export function voteOf(sibling: Sibling, generation: string): StoredVote {
   if (ballot.isClaim) return { ballot, counter, value: undefined };
   const stored = valueOf(register);
   // A primary holds its own commit.
-  const { revision, tag, content } = resolved(stored, stored);
-  const value = {
+  const value = storedValueOf(resolved(stored, stored));
+  return { ballot, counter, value, intended: intendedBy(stored.intent) };
+}
+
+export function storedValueOf({ revision, tag, content }: RegisterValue): StoredValue {
+  return {
     revision: revisionNumber(revision),
     etag: etagOfTag(tag),
     content: content && contentOf(content.body),
     expiresAtMs: content?.expiresAtMs,
   };
-  return { ballot, counter, value, intended: intendedBy(stored.intent) };
 }
 
 /** A check intends no version, and a delete none that a response names. */
 function intendedBy(intent: Intent | undefined): IntendedVersion | undefined {
-  if (intent?.write?.content === undefined || isOnPrimary(intent)) return undefined;
-  return { etag: etagOfTag(intent.id), leastRevision: revisionNumber(intent.write.revision) };
+  if (intent?.write === undefined || isOnPrimary(intent)) return undefined;
+  const leastRevision = revisionNumber(intent.write.revision);
+  if (intent.updates !== undefined) return { etag: undefined, leastRevision };
+  return intent.write.content && { etag: etagOfTag(intent.id), leastRevision };
 }
 
 export function compareVotes(a: StoredVote, b: StoredVote): number {

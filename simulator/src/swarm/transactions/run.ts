@@ -5,6 +5,7 @@ import type { Message } from '@circlet/shared/protocol/message.ts';
 import type { Ticks } from '../../checks/atomic/history.ts';
 import type { AtomicLedger } from '../../checks/atomic/ledger.ts';
 import { jointHistoryUntil, type TransactionAnswer } from '../../checks/transactions/history.ts';
+import { recordMemberVersions } from '../../checks/transactions/member-versions.ts';
 import { whyNotSerializable } from '../../checks/transactions/serializability.ts';
 import type { ClusterBackups } from '../../world/cluster-backups.ts';
 import type { AtomicClients } from '../atomic/clients.ts';
@@ -38,6 +39,7 @@ export class TransactionRun {
     this.ledgers = ledgers;
     this.backups = backups;
     scheduleBackups(options, backups, ledgers);
+    recordMemberVersions(ledgers.slice(0, LOCK));
     this.clients = new TransactionClients(options, ledgers, calls, ticks);
     // The get of a sweep expires a value as a client's does, but is not in the history.
     const where = (message: Message) => {

@@ -1,5 +1,6 @@
 import { must } from '@circlet/shared/assert.ts';
 import { isAtomicKey } from '@circlet/shared/atomic/key.ts';
+import { hasHold } from '@circlet/shared/atomic/register.ts';
 import { emptyState, idsOf, isEmptyState, merge } from '@circlet/shared/causality/key-state.ts';
 import { DecodeError, Reader, Writer } from '@circlet/shared/codec/bytes.ts';
 import { bytes, type Infer, list, optional, struct, varint, word } from '@circlet/shared/codec/schema.ts';
@@ -31,6 +32,8 @@ export interface Piece {
   /** The number of corrupt rows that were skipped. The other owners have copies of them. */
   readonly damaged: number;
   readonly hasIntent: boolean;
+  /** One of those intents is the hold of a group. */
+  readonly hasHold: boolean;
   /** One of those intents is not that of a check. */
   readonly intendsWrite: boolean;
   /** The table that the copy has reached. Rows that a snapshot has saved also come between the hints. */
@@ -77,6 +80,7 @@ export function* piecesOf(
       table,
       ...counts,
       hasIntent: held.length > 0,
+      hasHold: held.some(({ value }) => stateOf(decodeRow(value)).siblings.some(hasHold)),
       intendsWrite: held.some(({ value }) => rowIntendsWrite(decodeRow(value))),
       scanning,
       isLastOfSlice,

@@ -77,6 +77,10 @@ export class AtomicReplica {
       replicas.rows?.suspect(at, cycle.now);
     }
     if (this.mayHaveForgotten(before)) return 'not_ready';
+    // An earlier coordinator would fail every request for a key with a hold. The transactions run alone instead (rule 59).
+    const isHold =
+      message.kind === 'proposeStep' && message.step.kind === 'prepare' && message.updates !== undefined;
+    if (isHold && this.coordinators.unableToFollow('groups').length > 0) return 'busy';
     const minter = replicas.minter(cycle);
     const { receiptMs = RECEIPT_MS } = this.options;
     const { lastReapEpoch } = must(replicas.ring, 'a ready node has a ring');

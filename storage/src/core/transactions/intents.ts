@@ -87,7 +87,9 @@ export class Intents {
       bytes += row?.state.length ?? 0;
       if (bytes >= SWEEP_BYTES_MAX) break;
     }
-    const name = keys.length === 0 ? undefined : this.coordinators.pick('transactions', monoMs);
+    if (keys.length === 0) return;
+    // An earlier coordinator could not settle the hold of a group.
+    const name = this.coordinators.pick('groups', monoMs) ?? this.coordinators.pick('transactions', monoMs);
     if (name !== undefined)
       cycle.effects.push(send({ role: 'coordinator', name }, { kind: 'sweepIntents', keys }));
   }

@@ -1,0 +1,131 @@
+import { must } from '@circlet/shared/assert.ts';
+import { encodeReceipt, WRITER_BYTES } from '@circlet/shared/atomic/receipts.ts';
+import type { RegisterValue } from '@circlet/shared/atomic/register.ts';
+import type { Revision } from '@circlet/shared/atomic/revision.ts';
+import { emptyState } from '@circlet/shared/causality/key-state.ts';
+import { latin1 } from '@circlet/shared/codec/bytes.ts';
+import { NO_STATE } from '@circlet/shared/protocol/coordinator-node/replica.ts';
+import type { FullKey } from '@circlet/shared/ring/key.ts';
+import type { Update } from '@circlet/shared/transaction/intent.ts';
+import { dropped, resolved } from '@circlet/shared/transaction/resolve.ts';
+import { runStep } from '@circlet/shared/transaction/steps.ts';
+import { bytesOfUpdate, updateOf } from '@circlet/shared/transaction/update.ts';
+import type { Voted } from '../atomic/results.ts';
+import type { Command } from '../rpc/operation.ts';
+
+/** A key that a group holds. */
+interface Copy {
+  readonly mark: string;
+  readonly leastRevision: Revision;
+  /** How long the key's lead keeps receipts. */
+  readonly receiptMs: number;
+  readonly before: RegisterValue;
+  /** What the members so far have left. It has no intent. */
+  value: RegisterValue;
+  update: Update | undefined;
+}
+
+/** The writer of members without an Idempotency-Key. Nobody can repeat them, so their receipts are not kept. */
+const ANONYMOUS = '\0'.repeat(WRITER_BYTES);
+
+/**
+ * Stands in for the leads of the keys that a group holds (rule 59). Its members take the same steps here as they would there,
+ * one member after the other, and in memory.
+ */
+export class Copies {
+  /** An upper bound on the size of `updates`. */
+  bytes = 0;
+  private isAnonymous = false;
+  private readonly id: string;
+  /** By key, as a binary string. */
+  private readonly copies = new Map<string, Copy>();
+  /** The values after the steps of the present member. */
+  private readonly drafts = new Map<Copy, RegisterValue>();
+  private steps = 0;
+
+  /** `id` is the mark on the group's primary. */
+  constructor(id: string) {
+    this.id = id;
+  }
+
+  add(key: FullKey, { value, reply }: Voted): void {
+    const { mark, write } = must(value.intent, 'a held key has an intent');
+    const leastRevision = must(write, 'a hold has a revision').revision;
+    const before = dropped(value);
+    this.copies.set(latin1(key), {
+      mark,
+      leastRevision,
+      receiptMs: reply.detail,
+      before,
+      value: before,
+      update: undefined,
+    });
+  }
+
+  /** Returns what the members so far have left, or undefined if the group does not hold the key. */
+  valueAt(key: FullKey): RegisterValue | undefined {
+    return this.copies.get(latin1(key))?.value;
+  }
+
+  run(command: Command, atMs: number): Voted {
+    const copy = must(this.copies.get(latin1(command.key)), "a group holds its members' keys");
+    const request = {
+      ...command,
+      atMs,
+      id: 0,
+      deadlineMs: 0,
+      promised: undefined,
+      rival: undefined,
+      unavailable: [],
+    };
+    const {
+      verdict,
+      value,
+      receipt,
+      detail = 0,
+    } = runStep(this.drafts.get(copy) ?? copy.value, request, {
+      leastRevision: copy.leastRevision,
+      receiptMs: copy.receiptMs,
+      tag: this.nextMark(),
+      writer: command.writer ?? ANONYMOUS,
+      attempt: '',
+      isOutOfTurn: false,
+    });
+    this.drafts.set(copy, value);
+    this.isAnonymous = command.writer === undefined;
+    const encoded = receipt === undefined ? NO_STATE : encodeReceipt(receipt);
+    const reply = { id: 0, verdict, bid: undefined, detail, state: NO_STATE, receipt: encoded };
+    return { value, reply, state: emptyState, isReplay: false };
+  }
+
+  /** Settles the present member's intents. Returns false, and undoes the member, if it would add more than `roomBytes`. */
+  endMember(primary: FullKey, roomBytes: number): boolean {
+    const decided = this.drafts.get(must(this.copies.get(latin1(primary)), 'a member has a primary'));
+    const changes = Array.from(this.drafts, ([copy, draft]) => {
+      const settled = resolved(draft, decided);
+      const value = this.isAnonymous ? { ...settled, receipts: copy.value.receipts } : settled;
+      return { copy, value, update: updateOf(copy.mark, copy.before, value) };
+    });
+    this.drafts.clear();
+    const bytes = changes.reduce(
+      (sum, { copy, update }) => sum + bytesOfUpdate(update) - bytesOfUpdate(copy.update),
+      0,
+    );
+    if (bytes > roomBytes) return false;
+    this.bytes += bytes;
+    for (const { copy, ...change } of changes) Object.assign(copy, change);
+    return true;
+  }
+
+  get updates(): readonly Update[] {
+    return [...this.copies.values()].flatMap(({ update }) => update ?? []);
+  }
+
+  /** Marks are hashes, so these are no likelier to be in use than any other. A member's first becomes its ETag. */
+  private nextMark(): string {
+    const { id } = this;
+    const step = ++this.steps;
+    const head = [0, 1].map((i) => id.charCodeAt(i) ^ ((step >> (8 * i)) & 0xff));
+    return String.fromCharCode(...head) + id.slice(2);
+  }
+}
