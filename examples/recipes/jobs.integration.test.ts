@@ -92,6 +92,19 @@ it.each([
   expect(errors).toMatchObject([{ outcome: 'unknown' }]);
 });
 
+it('a worker reports each value that is no job, leaves it, and runs the jobs beside it', async () => {
+  const { jobs, runs, errors, start } = setUp();
+  const strays = { bare: { to: 'ada' }, null: null, untried: { dueAt: 0, body: 2 } };
+  await circlet.atomic(jobs.name).setMany(Object.entries(strays));
+  await jobs.create('job', job(1));
+  void start();
+  await expect.poll(() => all(jobs.keys()), { timeout: 60_000 }).toEqual(Object.keys(strays));
+  await expect
+    .poll(() => errors)
+    .toMatchObject(range(3).map(() => ({ message: expect.stringContaining('no job') })));
+  expect(runs).toMatchObject([{ body: 1 }]);
+});
+
 it('a worker that is stopped finishes the job that it has begun', async () => {
   const { jobs, stop, start } = setUp();
   await jobs.create('a', job(1));

@@ -13,6 +13,10 @@ export function job<Body>(body: Body, delayMs = 0): Job<Body> {
   return { dueAt: Date.now() + delayMs, tries: 0, body };
 }
 
+function isJob(value: Partial<Job<unknown>> | null): boolean {
+  return typeof value?.dueAt === 'number' && typeof value.tries === 'number';
+}
+
 const logError = (error: unknown): void => void process.stderr.write(`${inspect(error)}\n`);
 
 /** Runs due jobs until the signal fires, and then waits for those that have begun. */
@@ -63,8 +67,13 @@ export async function work<Body>(
   const loops = Array.from({ length: concurrency }, runAll);
   try {
     for await (const change of jobs.watch({ signal })) {
-      if (change.type === 'set') waiting.set(change.key, change);
-      else waiting.delete(change.key);
+      if (change.type === 'set' && isJob(change.value)) {
+        waiting.set(change.key, change);
+        continue;
+      }
+      waiting.delete(change.key);
+      if (change.type === 'set')
+        onError(new Error('A value in the bucket is no job. Store jobs with job().'));
       if (change.type === 'error') onError(change.error);
     }
   } finally {
