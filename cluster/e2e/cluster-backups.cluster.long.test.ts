@@ -59,7 +59,10 @@ it.for(['a directory', 'S3'])(
     const live = await cli(['export', 'b']);
     expect(live.split('\n')).toHaveLength(KEYS + 1);
 
+    const locks = circlet.atomic('locks');
+    const former = await locks.lock('leader', { ttlSeconds: 900 });
     const made = JSON.parse(await cli(['backup', '--all', '--require-complete', '-o', 'json']));
+    await former.release();
     expect(made.backups).toMatchObject([{ complete: true, nodes: 4 }]);
     const ages = async () => JSON.parse(await cli(['status', '-o', 'json'])).cluster.backups;
     await expect.poll(ages, { timeout: 30_000 }).toMatchObject({ lastCompleteAt: expect.any(String) });
@@ -78,8 +81,8 @@ it.for(['a directory', 'S3'])(
 
     // The last token is from after the backup, and from a later epoch.
     await cluster.supervisor.drain('storage-3');
-    const tokenOf = async () => await circlet.atomic('locks').withLock('job', ({ token }) => token);
-    const lastToken = await tokenOf();
+    const tokenOf = (key: string) => locks.withLock(key, ({ token }) => token);
+    const lastToken = await tokenOf('job');
     await cluster.supervisor.down();
     for (const { dataDir } of layout.storage) rmSync(dataDir, { recursive: true });
 
@@ -104,7 +107,11 @@ it.for(['a directory', 'S3'])(
     await restored.up();
     await cli(['wait', '--members', '5']);
     expect(await cli(['export', 'b', '--r', 'all'])).toBe(live);
-    expect(await tokenOf()).toBeGreaterThan(lastToken);
+    expect(await tokenOf('job')).toBeGreaterThan(lastToken);
+    // A lease that is still running returns with the backup, until its key is deleted.
+    expect(await locks.holder('leader')).toMatchObject({ token: former.token });
+    await cli(['delete', '--atomic', 'locks', 'leader']);
+    expect(await tokenOf('leader')).toBeGreaterThan(lastToken);
     const { backups } = JSON.parse(await cli(['backup', '--all', '--require-complete', '-o', 'json']));
     expect(backups).toMatchObject([{ nodes: 5 }]);
   },
