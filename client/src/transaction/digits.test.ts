@@ -58,6 +58,7 @@ it.each<[string, Record<string, string>, (read: Read) => unknown, string]>([
 
 it.each<[string, Record<string, string>, (read: Read) => unknown]>([
   ['a new field', { b: ID, c: NEXT }, ({ b }) => ({ id: b })],
+  ['a moved value that holds both', { b: `{"from":${ID},"to":${NEXT}}` }, ({ b }) => b],
   ['a list that grows', { a: `[${ID}]`, b: NEXT }, ({ a, b }) => [a, b].flat()],
 ])('an id in %s is refused if it may be either of two', (_case, stored, change) => {
   expect(() => written(stored, change)).toThrow('digits that JavaScript cannot keep');
