@@ -42,6 +42,11 @@ export class Budget {
     return this.callers.get(caller)?.held ?? 0;
   }
 
+  /** Orders tenants by what their callers hold, and then by what they hold themselves. */
+  compare(a: Tenant, b: Tenant): number {
+    return this.ofCaller(a) - this.ofCaller(b) || this.of(a) - this.of(b);
+  }
+
   /** The caller that holds most, and its bucket that holds most. */
   get heaviest(): Tenant {
     let caller = '';

@@ -221,9 +221,13 @@ export class Dispatcher {
     const isHeaviest = ({ ticket }: Wait): boolean => isSameTenant(ticket.tenant, heaviest);
     const newest =
       waits.findLast((wait) => wait.cause !== 'nodes' && isHeaviest(wait)) ?? waits.findLast(isHeaviest);
-    // All requests of the heaviest may be running. The others then have only the reserve.
-    if (newest === undefined) return waits.findLast(({ ticket }) => !places.fits(ticket.tenant, 0));
-    return places.fits(newest.ticket.tenant, 0) ? undefined : newest;
+    // All requests of the heaviest may be running, as with a caller that has one in each of many buckets.
+    const victim =
+      newest ??
+      waits.reduce((most, wait) =>
+        places.compare(wait.ticket.tenant, most.ticket.tenant) >= 0 ? wait : most,
+      );
+    return places.fits(victim.ticket.tenant, 0) ? undefined : victim;
   }
 
   /** A request that waits for absent owners cannot be refused any more, and keeps its places for seconds. */

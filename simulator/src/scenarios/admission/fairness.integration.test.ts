@@ -94,6 +94,21 @@ describe('two floods', () => {
     expect(second.failures).toEqual({});
     expect(first.failures['overloaded']).toBeGreaterThan(100);
   });
+
+  it('a caller that holds most gives up places, even if each of its requests is for another bucket', () => {
+    const story = cluster();
+    const first = new Application(story, { caller: 'a', bucket: 'a' });
+    const second = quietIn(story, { caller: 'b', bucket: 'b' });
+    let buckets = 0;
+    first.flood(PLACES, (_, via, done) =>
+      put(new Application(story, { caller: 'a', bucket: `${buckets++}` }), via, done),
+    );
+    story.world.run(100);
+    second.flood(PLACES / 3, put);
+    story.world.run(500);
+    expect(second.failures).toEqual({});
+    expect(first.failures['overloaded']).toBeGreaterThan(50);
+  });
 });
 
 describe('in one bucket', () => {
