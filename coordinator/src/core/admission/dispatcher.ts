@@ -115,8 +115,11 @@ export class Dispatcher {
     const vnode = kind === 'listing' ? ticket.id % vnodes : vnodeOf(position, vnodes);
     this.record(tenant, weight);
     this.mayBeOverLimit = true;
-    if (this.isCrowded(ticket) && this.nodes.wouldWaitForOwners(vnode, owners, timeoutMs))
-      throw this.refusal(overloaded(outcome));
+    const checkRoom = (): void => {
+      if (this.isCrowded(ticket) && this.nodes.wouldWaitForOwners(vnode, owners, timeoutMs))
+        throw this.refusal(overloaded(outcome));
+    };
+    checkRoom();
 
     // A lock runs one operation at a time by itself, and the places bound the memory of small pages.
     if (kind !== 'lock' && (kind !== 'listing' || weight > 1)) {
@@ -133,6 +136,7 @@ export class Dispatcher {
           { cause, untilMs: lastStartMs(needs, semaphores.queueMs), failure },
           (start) => semaphores.enqueue(number, { tenant, weight: units, start: () => (hold(), start()) }),
         );
+        checkRoom();
       }
     }
 
@@ -145,6 +149,7 @@ export class Dispatcher {
       { cause: 'nodes', untilMs: lastStartMs(needs, full.queueMs), failure: overloaded(outcome) },
       (start) => this.nodes.enqueue(full, { ticket, tenant, weight, needs: ofNodes, start }),
     );
+    checkRoom();
   }
 
   /**
@@ -230,10 +235,13 @@ export class Dispatcher {
     return places.fits(victim.ticket.tenant, 0) ? undefined : victim;
   }
 
-  /** A request that waits for absent owners cannot be refused any more, and keeps its places for seconds. */
+  /**
+   * A request that waits for absent owners cannot be refused any more, and keeps its places for seconds. Those that wait
+   * here still can, so they do not count until they start.
+   */
   private isCrowded({ tenant, places: own }: Ticket): boolean {
-    const { places } = this.admission;
-    return !places.fits(tenant, own, places.used - own, STALLED_SHARE * places.max);
+    const { places, waiting } = this.admission;
+    return !places.fits(tenant, own, places.used - waiting - own, STALLED_SHARE * places.max);
   }
 
   private refusal(failure: Failure): Failed {

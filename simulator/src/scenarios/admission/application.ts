@@ -5,7 +5,7 @@ import { type FullKey, fullKey } from '@circlet/shared/ring/key.ts';
 import type { Command } from '../../checks/atomic/model.ts';
 import type { WorldOptions } from '../../world/world-options.ts';
 import { actionOf } from '../atomic-calls.ts';
-import { Story } from '../story.ts';
+import { type RequestOptions, Story } from '../story.ts';
 import { submit } from '../transactions/calls.ts';
 
 /** Sends one request, and calls `done` with `ok` or the failure's code. */
@@ -113,12 +113,17 @@ function outcomeOf(result: { readonly kind: string; readonly failure?: { readonl
   return result.failure?.code ?? 'ok';
 }
 
-export const put: Send = (app, via, done) =>
-  app.story.put(via, 'v', {
-    key: app.key(),
-    caller: app.options.caller,
-    onResponse: ({ response }) => done(outcomeOf(response as ClientResponse)),
-  });
+export function putWith(options: RequestOptions, value = 'v'): Send {
+  return (app, via, done) =>
+    app.story.put(via, value, {
+      key: app.key(),
+      caller: app.options.caller,
+      onResponse: ({ response }) => done(outcomeOf(response as ClientResponse)),
+      ...options,
+    });
+}
+
+export const put = putWith({});
 
 export const get: Send = (app, via, done) =>
   app.story.get(via, {

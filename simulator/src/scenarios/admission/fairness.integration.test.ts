@@ -12,6 +12,7 @@ import {
   increment,
   overwrite,
   put,
+  putWith,
   type Send,
   transaction,
 } from './application.ts';
@@ -58,6 +59,37 @@ describe('beside a flood in another bucket', () => {
     story.world.run(3_000);
     expect(quiet.failures).toEqual({});
     expect(quiet.percentileMs(0.5)).toBeLessThan(msMax);
+  });
+});
+
+describe('while an owner restarts', () => {
+  it('a quiet put that needs it waits for it, although a flood holds all places', () => {
+    const story = cluster();
+    quietIn(story);
+    const busy = new Application(story, { bucket: 'busy' }).flood(PLACES, put);
+    story.world.run(500);
+    story.world.crash('n1');
+    story.world.run(300);
+    const quiet = new Application(story, { bucket: 'quiet' });
+    quiet.send(putWith({ w: 3 }));
+    busy.stop();
+    story.world.start('n1');
+    story.world.run(3_000);
+    expect(quiet.counts).toEqual({ ok: 1 });
+  });
+
+  it('a flood that needs it leaves places for the other requests of its bucket', () => {
+    const story = cluster();
+    quietIn(story);
+    const busy = new Application(story, { bucket: 'busy' }).flood(PLACES, putWith({ w: 3 }));
+    story.world.run(1_000);
+    story.world.crash('n1');
+    story.world.run(1_000);
+    busy.stop();
+    const others = new Application(story, { bucket: 'busy' });
+    for (let i = 0; i < PLACES / 5; i++) others.send(put);
+    story.world.run(500);
+    expect(others.counts).toEqual({ ok: PLACES / 5 });
   });
 });
 
