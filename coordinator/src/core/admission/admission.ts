@@ -24,7 +24,7 @@ export interface Claim {
 export interface Ticket {
   readonly id: number;
   readonly tenant: Tenant;
-  readonly places: number;
+  places: number;
   /** No limit applies to it, and it never waits. */
   readonly isExempt: boolean;
   /** Gives back what it has got while it was admitted, such as its turn at a key. */
@@ -107,9 +107,15 @@ export class Admission {
     const ticket = this.tickets.get(id);
     if (ticket === undefined) return;
     this.tickets.delete(id);
-    this.places.add(ticket.tenant, -ticket.places);
+    this.releasePlaces(ticket);
     if (ticket.isExempt) this.exempt--;
     for (const giveBack of ticket.onRelease) giveBack();
+  }
+
+  /** For a running request that another limit counts from now on. */
+  releasePlaces(ticket: Ticket): void {
+    this.places.add(ticket.tenant, -ticket.places);
+    ticket.places = 0;
   }
 
   /** Grows a body's share to `copies` times its bytes, or returns false. */

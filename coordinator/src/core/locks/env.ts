@@ -26,6 +26,8 @@ export interface LockEnv {
   run(operation: KeyOperation, done: (outcome: AtomicOutcome) => void): void;
   /** Watches a key, and returns the function that ends the watch. */
   follow(key: FullKey, atMs: number, onBatch: (batch: WatchBatch) => void): () => void;
+  /** A request has begun to wait for the lock, and needs the nodes no more for now. */
+  onQueued(request: number): void;
   respond(origin: Origin, response: LockResponse): void;
   /** Returns hex digits that no other call returns, in any process. */
   unique(): string;

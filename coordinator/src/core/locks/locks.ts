@@ -48,6 +48,7 @@ export class Locks {
         );
       },
       follow: (lockKey, atMs, onBatch) => watches.follow(lockKey, atMs, onBatch),
+      onQueued: (id) => requests.admission.release(id),
       respond: (origin, response) => {
         if (origin === 'internal') return;
         requests.close(origin.id);
@@ -58,7 +59,7 @@ export class Locks {
   }
 
   begin(request: LockRequest): void {
-    const { id, key, action } = request;
+    const { key, action } = request;
     const { cycle, scheduler } = this.env;
     const { requests } = this;
     const refuse = ({ failure }: Failed): void =>
@@ -79,8 +80,8 @@ export class Locks {
     } as const;
     scheduler.start(requests.dispatcher.dispatch(ticket, demand), (dispatched) => {
       if (dispatched instanceof Failed) return refuse(dispatched);
-      // A request that waits for the lock counts against the limit on waiters instead.
-      if (action.kind === 'acquire' && action.waitMs > 0) requests.close(id);
+      // A request that may wait for the lock counts against the limit on waiters instead. It keeps its turn at the nodes.
+      if (action.kind === 'acquire' && action.waitMs > 0) requests.admission.releasePlaces(ticket);
       const name = latin1(key);
       (this.locks.get(name) ?? this.open(name, key)).add(request, arrivedMs);
     });

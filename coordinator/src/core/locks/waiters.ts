@@ -95,6 +95,7 @@ export class Waiters {
       return;
     }
     this.arrived.delete(waiter);
+    this.env.onQueued(waiter.id);
     this.queued.add(waiter.action.contender);
     this.keep(waiter.action.contender, false);
   }

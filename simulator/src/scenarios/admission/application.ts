@@ -5,6 +5,7 @@ import { type FullKey, fullKey } from '@circlet/shared/ring/key.ts';
 import type { Command } from '../../checks/atomic/model.ts';
 import type { WorldOptions } from '../../world/world-options.ts';
 import { actionOf } from '../atomic-calls.ts';
+import { idOf } from '../locks/lock-story.ts';
 import { type RequestOptions, Story } from '../story.ts';
 import { submit } from '../transactions/calls.ts';
 
@@ -151,6 +152,23 @@ export function increment(name?: string): Send {
     world.submitAtomic(via, request, ({ result }) => done(outcomeOf(result)));
   };
 }
+
+/** Acquires a new lock, for which it would wait. */
+export const acquire: Send = (app, via, done) => {
+  const { world, wallMs: atMs } = app.story;
+  const action = {
+    kind: 'acquire',
+    contender: idOf('a'),
+    isRepeatable: true,
+    waitMs: 1_000,
+    takesShortLease: false,
+    reserveMs: undefined,
+    ttlSeconds: 600,
+    value: undefined,
+  } as const;
+  const request = { caller: app.options.caller, key: app.atomicKey(), action, atMs };
+  world.submitLock(via, request, ({ result }) => done(outcomeOf(result)));
+};
 
 /** Increments the named counters, and so many new ones, in one transaction. */
 export function transaction(newKeys: number, ...names: readonly string[]): Send {

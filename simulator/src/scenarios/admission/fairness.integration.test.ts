@@ -6,6 +6,7 @@ import { describe, expect, it } from 'vitest';
 import { idOf } from '../locks/lock-story.ts';
 import type { Story } from '../story.ts';
 import {
+  acquire,
   Application,
   clusterOf,
   get,
@@ -36,6 +37,7 @@ describe('beside a flood in another bucket', () => {
     ['overwrites of one key', 400, overwrite],
     ['orders of one item', 400, transaction(3, 'item')],
     ['transactions of 12 keys', 100, transaction(12)],
+    ['requests that would wait for a lock', 400, acquire],
   ])('no quiet request fails or queues behind %s', (_, clients, send) => {
     const story = cluster();
     const quiet = quietIn(story);
