@@ -56,7 +56,7 @@ export class Admission {
   /** The places of the admitted requests that wait in the dispatcher. */
   waiting = 0;
   /** The bytes of small writes in flight, including those that continue after the response. */
-  smallBytes = 0;
+  readonly smallWrites: Budget;
   /** The admitted requests, whether they wait or run. */
   readonly places: Budget;
   /** The bytes of large reads and writes, queued or running. */
@@ -69,6 +69,7 @@ export class Admission {
 
   constructor({ requestsMax = Infinity, bytesMax = Infinity, bodyBytesMax }: AdmissionLimits = {}) {
     this.places = new Budget(requestsMax);
+    this.smallWrites = new Budget(bytesMax);
     this.transfers = new Budget(bytesMax);
     this.bodies = new Budget(bodyBytesMax ?? BODY_BYTES_MAX);
     this.responses = new Budget(bytesMax);
@@ -133,14 +134,14 @@ export class Admission {
     return bytes <= SMALL_BYTES_MAX || responses.fits(tenant, bytes, responses.used, responses.max / 2);
   }
 
-  hasRoomForWrite(bytes: number): boolean {
-    return this.smallBytes + bytes <= this.transfers.max;
+  hasRoomForWrite(tenant: Tenant, bytes: number): boolean {
+    return this.smallWrites.fits(tenant, bytes);
   }
 
   /** A read also needs room beside the unsent responses, and they count as held by its tenant. */
   hasRoomForTransfer(tenant: Tenant, bytes: number, does: 'read' | 'write'): boolean {
     const { transfers, responses } = this;
-    const used = this.smallBytes + transfers.used;
+    const used = this.smallWrites.used + transfers.used;
     if (does === 'write') return transfers.fits(tenant, bytes, used);
     return [transfers, responses].every((budget) => budget.fits(tenant, bytes, used + responses.used));
   }
@@ -161,9 +162,10 @@ export class Admission {
 
   /** Call when a failed state machine is replaced: its requests and operations are gone, and release nothing. */
   forgetOperations(): void {
-    this.smallBytes = this.waiting = this.exempt = 0;
+    this.waiting = this.exempt = 0;
     this.tickets.clear();
     this.places.clear();
+    this.smallWrites.clear();
     this.transfers.clear();
   }
 }

@@ -47,7 +47,7 @@ describe('admission of large transfers', () => {
 
   it('small writes count against the budget of all transfers, and unsent responses against that of reads', () => {
     const { admission, refused, enter } = rig(3 * MIB);
-    admission.smallBytes = MIB;
+    admission.smallWrites.add(TENANT, MIB);
     admission.responses.add(TENANT, MIB);
     enter('a', MIB + 1, 'read');
     enter('b', 2 * MIB + 1, 'write');

@@ -100,7 +100,7 @@ export class ActiveRequests {
     }
     const ticket = admission.admit(id, { tenant, places, isForRegistry });
     const isAdmitted =
-      ticket !== undefined && (ticket.isExempt || admission.hasRoomForWrite(writeBytes ?? 0));
+      ticket !== undefined && (ticket.isExempt || admission.hasRoomForWrite(tenant, writeBytes ?? 0));
     return isAdmitted ? ticket : new Failed(this.overloaded(outcome));
   }
 
@@ -124,11 +124,13 @@ export class ActiveRequests {
   /** Reserves memory for a write: at once if it is small, and otherwise through `transfers`. */
   reserve(origin: Origin, transfer: Transfer, isUrgent = false): void {
     const { bytes } = transfer;
-    if (bytes <= this.smallBytesMax || isUrgent || this.ticketOf(origin)?.isExempt === true) {
-      this.admission.smallBytes += bytes;
-      transfer.start(() => (this.admission.smallBytes -= bytes));
+    const { isExempt = false, tenant = INTERNAL_TENANT } = this.ticketOf(origin) ?? {};
+    if (bytes <= this.smallBytesMax || isUrgent || isExempt) {
+      const { smallWrites } = this.admission;
+      smallWrites.add(tenant, bytes);
+      transfer.start(() => smallWrites.add(tenant, -bytes));
     } else {
-      this.transfers.enter(this.ticketOf(origin)?.tenant ?? INTERNAL_TENANT, transfer, 'write');
+      this.transfers.enter(tenant, transfer, 'write');
     }
   }
 

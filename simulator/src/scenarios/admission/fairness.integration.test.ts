@@ -51,6 +51,17 @@ describe('beside a flood in another bucket', () => {
     expect({ ...busy.failures, overloaded: 0 }).toEqual({ overloaded: 0 });
   });
 
+  it('a quiet put is served while small puts fill --bytes-max', () => {
+    const story = cluster({ bytesMax: 1024 * 1024, smallBytesMax: 16 * 1024 });
+    const busy = new Application(story, { bucket: 'busy' }).flood(300, putWith({}, 'v'.repeat(8_000)));
+    const quiet = new Application(story, { bucket: 'quiet' });
+    story.world.run(2);
+    quiet.send(putWith({}, 'v'.repeat(10_000)));
+    story.world.run(500);
+    expect(busy.failures['overloaded']).toBeGreaterThan(100);
+    expect(quiet.counts).toEqual({ ok: 1 });
+  });
+
   it.each([
     ['both use three coordinators', ['p', 'q', 'r'], ['p', 'q', 'r'], 450],
     ['the flood uses another coordinator', ['p'], ['q'], 150],
