@@ -1,6 +1,7 @@
 import type { Mutant } from './mutant.ts';
 
 const FAIRNESS = 'simulator/src/scenarios/admission/fairness.integration.test.ts';
+const FAIR_QUEUE = 'coordinator/src/core/admission/fair-queue.test.ts';
 const ALONE = 'simulator/src/scenarios/admission/alone.long.test.ts';
 
 /** Bugs that let one application slow another, or that slow an application which is alone. */
@@ -19,7 +20,7 @@ export const ADMISSION_MUTANTS: readonly Mutant[] = [
     file: 'coordinator/src/core/admission/dispatcher.ts',
     from: 'this.weightSinceTick >= this.resizeAtWeight',
     to: 'this.weightSinceTick < 0',
-    killedBy: { file: FAIRNESS, title: 'no quiet request fails or queues behind puts' },
+    killedBy: { file: FAIRNESS, title: 'a burst is held back before the next tick' },
   },
   {
     name: 'coordinators-keep-to-themselves',
@@ -49,7 +50,7 @@ export const ADMISSION_MUTANTS: readonly Mutant[] = [
     file: 'coordinator/src/core/admission/fair-queue.ts',
     from: 'member.turnAt += weight;',
     to: 'member.turnAt += Math.sign(weight);',
-    killedBy: { file: FAIRNESS, title: 'a transaction of 12 keys takes the turns of dozens of puts' },
+    killedBy: { file: FAIR_QUEUE, title: 'a turn is charged by its weight' },
   },
   {
     name: 'newest-is-refused',

@@ -62,6 +62,20 @@ describe('beside a flood in another bucket', () => {
     expect(quiet.counts).toEqual({ ok: 1 });
   });
 
+  it('a burst is held back before the next tick', () => {
+    const story = cluster();
+    const quiet = new Application(story, { bucket: 'quiet' });
+    quiet.send(put);
+    story.world.run(100);
+    const busy = new Application(story, { bucket: 'busy' });
+    for (let i = 0; i < 400; i++) busy.send(put);
+    story.world.run(2);
+    quiet.send(put);
+    story.world.run(1_000);
+    expect(quiet.counts).toEqual({ ok: 2 });
+    expect(quiet.percentileMs(1)).toBeLessThan(150);
+  });
+
   it.each([
     ['both use three coordinators', ['p', 'q', 'r'], ['p', 'q', 'r'], 450],
     ['the flood uses another coordinator', ['p'], ['q'], 150],
