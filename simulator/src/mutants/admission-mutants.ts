@@ -106,4 +106,12 @@ export const ADMISSION_MUTANTS: readonly Mutant[] = [
     to: 'write.queueMs = 0 * KEY_QUEUE_COMMITS;',
     killedBy: { file: ALONE, title: 'a counter on slow disks takes over a hundred increments in a round' },
   },
+  {
+    name: 'key-limit-ignores-the-queue',
+    breaks: "rule 58: a busy key gets only a few writes through each length of its application's queue",
+    file: 'coordinator/src/core/admission/semaphores.ts',
+    from: 'UNITS_PER_NEIGHBOUR = 1 / 4',
+    to: 'UNITS_PER_NEIGHBOUR = 0',
+    killedBy: { file: ALONE, title: "a counter keeps up beside its own application's flood, alone" },
+  },
 ];

@@ -127,7 +127,7 @@ export class Dispatcher {
       const [number, units] = kind === 'listing' ? [0, weight] : [prefixOf(position), 1];
       const hold = (): void =>
         void ticket.onRelease.push(() => semaphores.release(number, units, this.cycle.nowMs));
-      if (semaphores.tryAcquire(number, units)) hold();
+      if (semaphores.tryAcquire(number, units, tenant)) hold();
       else {
         const cause = kind === 'listing' ? 'nodes' : 'key';
         const failure = kind === 'transaction' ? contended('none') : overloaded(outcome, cause === 'key');
@@ -212,6 +212,7 @@ export class Dispatcher {
     const commitMs = this.nodes.slowestCommitMs;
     write.size = Math.max(RUNNING_PER_KEY.write, WRITES_PER_COMMIT_MS * commitMs);
     write.queueMs = KEY_QUEUE_COMMITS * commitMs;
+    write.countNeighbours(this.nodes.isAnyShared);
   }
 
   /**

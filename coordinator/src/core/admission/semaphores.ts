@@ -1,12 +1,16 @@
 import { must } from '@circlet/shared/assert.ts';
 import { Rate } from '../cluster/rate.ts';
+import { Budget } from './budget.ts';
 import { FairQueue, type Weighed } from './fair-queue.ts';
+import type { Tenant } from './tenant.ts';
 
 export interface SemaphoreWaiter extends Weighed {
   start(): void;
 }
 
 interface Semaphore {
+  /** Its first holder. */
+  readonly tenant: Tenant;
   held: number;
   /** Undefined until somebody has to wait. */
   queue: FairQueue<SemaphoreWaiter> | undefined;
@@ -14,21 +18,25 @@ interface Semaphore {
   rate?: Rate;
 }
 
+/** A semaphore grows by this many units for each that its holders queue behind. So one key can get a fifth of the writes. */
+const UNITS_PER_NEIGHBOUR = 1 / 4;
+
 /** Fair semaphores of one size, by number. One that nobody holds takes no memory. The last holder may exceed the size. */
 export class Semaphores {
   size: number;
   /** A semaphore grows beyond the size, to as many units as are released in this time. */
   queueMs = 0;
   private readonly all = new Map<number, Semaphore>();
+  private neighboursOf: (tenant: Tenant) => number = () => 0;
 
   constructor(size: number) {
     this.size = size;
   }
 
   /** Returns false if the caller must `enqueue`. */
-  tryAcquire(number: number, units: number): boolean {
+  tryAcquire(number: number, units: number, tenant: Tenant): boolean {
     const semaphore = this.all.get(number);
-    if (semaphore === undefined) this.all.set(number, { held: units, queue: undefined });
+    if (semaphore === undefined) this.all.set(number, { tenant, held: units, queue: undefined });
     else if (this.hasRoom(semaphore) && semaphore.queue?.next === undefined) semaphore.held += units;
     else return false;
     return true;
@@ -55,8 +63,19 @@ export class Semaphores {
     if (semaphore.held === 0) this.all.delete(number);
   }
 
-  private hasRoom({ held, rate }: Semaphore): boolean {
-    return held < Math.max(this.size, rate?.completedIn(this.queueMs) ?? 0);
+  /**
+   * Counts the semaphores that are held. A holder queues behind the holders of all others, or, if tenants take turns, behind
+   * those of its own tenant. With a fixed size, that queue would decide how many a semaphore lets through in a second.
+   */
+  countNeighbours(takeTurns: boolean): void {
+    const held = new Budget(Infinity);
+    for (const { tenant } of this.all.values()) held.add(tenant, 1);
+    this.neighboursOf = (tenant) => (takeTurns ? held.of(tenant) : held.used);
+  }
+
+  private hasRoom({ tenant, held, rate }: Semaphore): boolean {
+    const forNeighbours = UNITS_PER_NEIGHBOUR * this.neighboursOf(tenant);
+    return held < Math.max(this.size, forNeighbours, rate?.completedIn(this.queueMs) ?? 0);
   }
 
   private get(number: number): Semaphore {

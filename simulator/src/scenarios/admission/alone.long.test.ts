@@ -1,7 +1,8 @@
 // @rule 58
 // An application that has the cluster to itself gets nearly all that the disks can write.
 
-import { expect, it } from 'vitest';
+import { Host } from '@circlet/shared/host/host.ts';
+import { expect, it, onTestFinished, vi } from 'vitest';
 import { Application, clusterOf, increment, put } from './application.ts';
 
 function rateOf(app: Application) {
@@ -44,6 +45,20 @@ it('a counter on slow disks takes over a hundred increments in a round', () => {
   expect(rateOf(new Application(story, { bucket: 'busy' }).flood(600, increment('counter')))).toBeGreaterThan(
     2_000,
   );
+});
+
+it.each([
+  ['alone', false],
+  ['while the nodes are shared', true],
+])("a counter keeps up beside its own application's flood, %s", (_, isShared) => {
+  // The nodes are short of CPU, and their disks are fast.
+  const syncMs = vi.spyOn(Host.prototype, 'syncMs', 'get').mockReturnValue(0);
+  onTestFinished(() => syncMs.mockRestore());
+  const story = clusterOf(1_000, 1);
+  if (isShared) new Application(story, { bucket: 'quiet' }).every(50, put);
+  new Application(story, { bucket: 'shop' }).flood(200, put);
+  const counter = new Application(story, { bucket: 'shop' }).every(10, increment('counter'));
+  expect(rateOf(counter)).toBeGreaterThan(90);
 });
 
 it('a burst that fills all places is served whole, also beside a quiet application', () => {
