@@ -22,6 +22,20 @@ it('small transactions that overlap in time cannot starve a large one', () => {
   expect([large.isRunning, late.isRunning]).toEqual([true, false]);
 });
 
+// @rule 59
+it('a leader that waits for another coordinator keeps only the borrowed keys that are busy too', () => {
+  const queues = new KeyQueues();
+  const join = (names: string) => queues.join(keys(names), names);
+  const first = join('h');
+  const leader = join('h');
+  for (const names of ['ha', 'hb', 'hb', 'hb']) join(names);
+  queues.leave(first);
+  const [a, b] = ['a', 'b'].map(join);
+  expect([leader.borrowed, a?.isRunning]).toEqual([['a', 'b'], false]);
+  queues.returnQuiet(leader);
+  expect([a?.isRunning, b?.isRunning]).toEqual([true, false]);
+});
+
 it('a reservation ends when its transaction gives up', () => {
   const queues = new KeyQueues();
   const first = queues.join(keys('a'));

@@ -88,6 +88,18 @@ export class KeyQueues<Member> {
     this.leaveNames(leader, leader.borrowed.splice(0));
   }
 
+  /**
+   * For a leader that waits for another coordinator: returns the borrowed keys, except those that are about as busy as its own.
+   * Small groups would form on these, and block the other coordinators' groups.
+   */
+  returnQuiet(leader: Place<Member>): void {
+    const lengthAt = (name: string): number => this.queues.get(name)?.waiting.size ?? 0;
+    const busy = Math.max(3, ...Array.from(leader.names, (name) => lengthAt(name) / 4));
+    const quiet = leader.borrowed.filter((name) => lengthAt(name) < busy);
+    leader.borrowed = leader.borrowed.filter((name) => !quiet.includes(name));
+    this.leaveNames(leader, quiet);
+  }
+
   /** Returns the places that can be members of a group and wait only for this one, in order of arrival. */
   followersOf(leader: Place<Member>): readonly Place<Member>[] {
     const waiting = new Set([...leader.names].flatMap((name) => [...this.queueOf(name).waiting]));

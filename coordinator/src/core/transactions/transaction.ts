@@ -212,7 +212,7 @@ export class Transaction implements Member {
   private *giveWay(attempt: Attempt | Group, turn: Turn | undefined, backoffMsMax: number): Flow<void> {
     const { scheduler, keys, cycle, queues } = this.env;
     yield* attempt.cleanUp(turn);
-    if (this.place !== undefined) queues.returnBorrowed(this.place);
+    if (this.place !== undefined) queues.returnQuiet(this.place);
     const waits = attempt.obstacles.map(({ key, intent, ageMs }) => keys.settler.waitFor(key, intent, ageMs));
     const failed = (yield* scheduler.all(waits)).find((each) => each instanceof Failed);
     yield* scheduler.sleep(new Prng(cycle.nextId() + cycle.nowMs * 1_000).next() * backoffMsMax);
