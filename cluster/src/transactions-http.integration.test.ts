@@ -138,7 +138,8 @@ it('a large snapshot is refused while unsent responses fill the memory, and a sm
   await commit([put('large', ofBytes(100_000)), put('small')]);
   const read = (key: string) => post(`${cluster.url}/v1/snapshot`, { keys: [{ bucket, key }] });
   const unsent = new BudgetShare(pod.admission.responses, { caller: '', bucket });
-  unsent.add(pod.admission.responses.max + 1);
+  // This fills the reserve too, which serves tenants that hold little.
+  unsent.add(1.25 * pod.admission.responses.max + 1);
   onTestFinished(() => unsent.release());
   expect(await read('large')).toMatchObject({ status: 429 });
   expect(await read('small')).toMatchObject({ status: 200 });

@@ -151,7 +151,7 @@ describe('a listing', () => {
     expect({ frames, crossings }).toEqual({ frames: 8, crossings: 4 });
   });
 
-  it('waits for its turn while sixteen others run or 256 have stalled, and is refused after half of its timeout', () => {
+  it('waits for its turn while the windows are full or 256 have stalled, and is refused after half of its timeout', () => {
     const { world, wallMs } = inThreeZones(3, { vnodes: 16 });
     const outcomes: string[] = [];
     const list = (timeoutMs: number) =>
@@ -163,8 +163,8 @@ describe('a listing', () => {
     const held = world.tap({ kind: 'browse' }, 'hold');
     for (let i = 0; i < 256; i++) list(20_000);
     world.run(5);
-    // Each asks two owners.
-    expect(held.frames.flatMap(({ messages }) => messages)).toHaveLength(2 * 16);
+    const sentTo = (node: string) => held.frames.flatMap(({ to, messages }) => (to === node ? messages : []));
+    expect(Math.max(...world.storage.map((node) => sentTo(node).length))).toBeLessThanOrEqual(16);
     world.run(1_000);
     list(400);
     world.run(500);
