@@ -67,7 +67,7 @@ func (k *keys[T]) WatchFrom(ctx context.Context, watch Watch, cursor string, onC
 			}
 		}}
 		r := request{method: "GET", route: "watch/" + k.kind, names: []string{k.name}}
-		wasOpen, patience, openBy := false, silence, time.Now().Add(callTime)
+		wasOpen, stallTimeout, openBy := false, silence, time.Now().Add(callTime)
 		if end, ok := ctx.Deadline(); ok && end.Before(openBy) {
 			openBy = end
 		}
@@ -77,7 +77,7 @@ func (k *keys[T]) WatchFrom(ctx context.Context, watch Watch, cursor string, onC
 			if failures < len(k.client.urls)-1 {
 				opening = time.Second
 			}
-			err := k.client.stream(ctx, r, opening, patience, func(e event) error {
+			err := k.client.stream(ctx, r, opening, stallTimeout, func(e event) error {
 				wasOpen = true
 				if onCursor != nil && (e.name == "reset" || e.id != "") {
 					onCursor(e.id)
@@ -86,7 +86,7 @@ func (k *keys[T]) WatchFrom(ctx context.Context, watch Watch, cursor string, onC
 					watch.OnStatus(e.Current, nil)
 				}
 				if e.Current {
-					failures, patience, began = 0, silence, time.Now()
+					failures, stallTimeout, began = 0, silence, time.Now()
 				}
 				return w.handle(ctx, e)
 			})
@@ -101,8 +101,8 @@ func (k *keys[T]) WatchFrom(ctx context.Context, watch Watch, cursor string, onC
 			}
 			watch.OnStatus(false, err)
 			// A long catch-up must not be restarted for ever.
-			if wasOpen && time.Since(began) > patience {
-				patience *= 2
+			if wasOpen && time.Since(began) > stallTimeout {
+				stallTimeout *= 2
 			}
 			sleep(ctx, pause)
 		}
@@ -163,7 +163,7 @@ func (w *watcher[T]) report(key string, now version, entry Entry[T], err error) 
 }
 
 // stream passes on the events of one response, and fails when it ends or makes no progress.
-func (c *Client) stream(ctx context.Context, r request, opening, patience time.Duration, handle func(event) error) error {
+func (c *Client) stream(ctx context.Context, r request, opening, stallTimeout time.Duration, handle func(event) error) error {
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
 	stall := time.AfterFunc(opening, func() { cancel(errors.New("the stream has stalled")) })
@@ -172,7 +172,7 @@ func (c *Client) stream(ctx context.Context, r request, opening, patience time.D
 		if !strings.HasPrefix(in.Header.Get("Content-Type"), "text/event-stream") {
 			return cmp.Or(new(response).read(in), errors.New("the response is no event stream"))
 		}
-		stall.Reset(patience)
+		stall.Reset(stallTimeout)
 		// A bufio.Scanner would end at a long line.
 		lines, block := bufio.NewReader(in.Body), fields{}
 		for {
@@ -202,7 +202,7 @@ func (c *Client) stream(ctx context.Context, r request, opening, patience time.D
 					return err
 				}
 				if isProgress {
-					stall.Reset(patience)
+					stall.Reset(stallTimeout)
 				}
 			}
 		}

@@ -11,7 +11,7 @@ import { failureOf, newBucket, range } from '../../testing/helpers.ts';
 import { connect, type Lock } from '../index.ts';
 import { LOCK_QUEUE_PREFIX } from '../names.ts';
 
-const PATIENT = { timeout: 60_000 };
+const POLLING = { timeout: 60_000 };
 const LEASE = { ttlSeconds: 600 };
 const NAMED = { ...LEASE, value: 'today' };
 const RELEASES = [RELEASE.format8, RELEASE.v020];
@@ -52,7 +52,7 @@ describe.skipIf(!hasReleases).concurrent.each(
     const { bucket, owner, places } = setUp();
     const first = await owner.lock('k', LEASE);
     const waiting = connectOf(ofWaiters)({ url }).atomic(bucket).lock('k', LEASE);
-    await expect.poll(places, PATIENT).toBe(1);
+    await expect.poll(places, POLLING).toBe(1);
     await first.release();
     await expect(owner.lock('k', { waitMs: 0 })).rejects.toMatchObject({ code: 'lock_held' });
     await using _ = await waiting;
@@ -70,9 +70,9 @@ describe.skipIf(!hasReleases).concurrent.each(
         fetch(to, { ...init, signal: AbortSignal.any([dead.signal, init.signal as AbortSignal]) });
       const doomed = connectOf(ofWaiters)({ url, fetch: send }).atomic(bucket);
       void Promise.allSettled(range(count).map(() => doomed.lock('k', { ...LEASE, signal: dead.signal })));
-      await expect.poll(places, PATIENT).toBe(count);
+      await expect.poll(places, POLLING).toBe(count);
       const waiting = connect({ url }).atomic(bucket).lock('k', { waitMs: 20_000 });
-      await expect.poll(places, PATIENT).toBe(count + 1);
+      await expect.poll(places, POLLING).toBe(count + 1);
       dead.abort();
       await first.release();
       expect(await (await waiting).release()).toBe(true);
@@ -104,7 +104,7 @@ async function expectTurns(
         await locks.withLock('k', increment, own.release === 'today' ? NAMED : LEASE);
     };
     working.push(work());
-    await expect.poll(() => placesIn(at, bucket), PATIENT).toBe(worker + 1);
+    await expect.poll(() => placesIn(at, bucket), POLLING).toBe(worker + 1);
   }
   await first.release();
   await Promise.all(working);

@@ -145,19 +145,19 @@ export class Attempts {
     const { idempotent, neverHedges, replaces } = this.#call;
     if (!idempotent || neverHedges || replaces || !(isUrgent || hasOther)) return;
     const usualMs = hasOther ? HEDGE_MS_FIRST / 2 ** (this.#inFlight.size - 1) : URGENT_HEDGE_MS;
-    const patienceMs = Math.max(HEDGE_MS_MIN, Math.min(usualMs, this.#leftMs() / 4));
+    const hedgeDelayMs = Math.max(HEDGE_MS_MIN, Math.min(usualMs, this.#leftMs() / 4));
     // A coordinator that responds to other requests is only busy, and hedges would add to the cluster's load.
     const check = (): void => {
       const silentMs = performance.now() - Math.max(beganMs, coordinator.pool.respondedAtMs);
-      if (isUrgent || coordinator.pool.respondedAtMs < beganMs || silentMs >= patienceMs) {
+      if (isUrgent || coordinator.pool.respondedAtMs < beganMs || silentMs >= hedgeDelayMs) {
         // With one URL, the hedge would take the next connection to the same machine.
         if (!hasOther) coordinator.closeIdle();
         const before = this.#count;
         this.#begin();
         this.#hedges += this.#count - before;
-      } else this.#timer = setTimeout(check, patienceMs - silentMs);
+      } else this.#timer = setTimeout(check, hedgeDelayMs - silentMs);
     };
-    this.#timer = setTimeout(check, patienceMs);
+    this.#timer = setTimeout(check, hedgeDelayMs);
   }
 
   #onResponse(attempt: Attempt, response: TransportResponse): void {

@@ -242,8 +242,8 @@ class Http:
                 break
             # A hung coordinator gets little time while others are untried.
             untried = max(0, len(self.urls) - 1 - failures)
-            patience = min(1, left / (untried + 1)) if untried and may_overlap else ATTEMPT_SECONDS
-            seconds = min(left, request.waits + patience)
+            timeout = min(1, left / (untried + 1)) if untried and may_overlap else ATTEMPT_SECONDS
+            seconds = min(left, request.waits + timeout)
             request.received, request.sent = {}, monotonic()
             try:
                 return await self._exchange(request, seconds)

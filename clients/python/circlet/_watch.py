@@ -35,13 +35,13 @@ class Change(WithExtras, Generic[V]):
 
 
 async def _events(
-    http: Http, request: Request, opening: float, patience: float
+    http: Http, request: Request, opening: float, stall_timeout: float
 ) -> AsyncGenerator[Event, None]:
     """Yields the events of one stream, and raises when it ends or makes no progress."""
     async with http.attempt(request, opening) as (response, chunks):
         if not response.headers.get("content-type", "").startswith("text/event-stream"):
             await read_response((response, chunks), monotonic() + opening)
-        response.request.extensions["timeout"]["read"] = patience
+        response.request.extensions["timeout"]["read"] = stall_timeout
         rest, progress, reader = b"", monotonic(), process()
         fields: dict[bytes, str] = {}
         async for chunk in chunks:
@@ -64,7 +64,7 @@ async def _events(
                     yield name, event.get(b"id"), data
                     if name != "cursor" or data["current"]:
                         progress = monotonic()
-            if monotonic() - progress > patience or reader is not process():
+            if monotonic() - progress > stall_timeout or reader is not process():
                 break
         raise httpx.ReadError("the stream has ended or stalled")
 
@@ -80,7 +80,7 @@ async def watch(
     known: dict[str, object] = {}  # The version of each live key.
     expiring: set[str] = set()
     unconfirmed: set[str] = set()  # The known keys that a reset has not sent yet.
-    was_open, failures, patience = False, 0, SILENCE_SECONDS
+    was_open, failures, stall_timeout = False, 0, SILENCE_SECONDS
     closings, end = http.closings, http.end(None)
 
     async def change_of(state: State) -> Change | None:
@@ -113,7 +113,7 @@ async def watch(
         request.query["cursor"] = None if expiring else cursor
         began, opening = monotonic(), 1 if failures < len(http.urls) - 1 else ATTEMPT_SECONDS
         try:
-            async with aclosing(_events(http, request, opening, patience)) as events:
+            async with aclosing(_events(http, request, opening, stall_timeout)) as events:
                 async for name, event_id, data in events:
                     if http.closings != closings:
                         return
@@ -129,7 +129,7 @@ async def watch(
                             on_cursor(cursor)
                         on_status(data["current"])
                         if data["current"]:
-                            failures, patience, began = 0, SILENCE_SECONDS, monotonic()
+                            failures, stall_timeout, began = 0, SILENCE_SECONDS, monotonic()
                     else:
                         states = [{"status": 500, **data}]
                     for state in states:
@@ -147,6 +147,6 @@ async def watch(
             log.info("A watch reconnects after %s", error)
             on_status(False)
             # A long catch-up must not be restarted for ever.
-            if was_open and monotonic() - began > patience:
-                patience *= 2
+            if was_open and monotonic() - began > stall_timeout:
+                stall_timeout *= 2
             await http.io.sleep(pause)

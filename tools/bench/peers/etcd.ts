@@ -142,12 +142,12 @@ export async function startEtcd(program: string, isSecure = false): Promise<Targ
   // First attempts are spread over the members, as with etcd's own client. While the leader is frozen, a put hangs on
   // every member, so a client cannot tell which to avoid. Only a retry on all of them never waits for the frozen one.
   const writerOf =
-    (patienceMs: number, retriesOn: 'next' | 'all'): Writer =>
+    (hedgeDelayMs: number, retriesOn: 'next' | 'all'): Writer =>
     (key, value) => {
       const first = randomInt(stubs.length);
       const request = { key: Buffer.from(nameOf(key)), value };
       const put = (member: number) => call(member, 'Put', request, Date.now() + DEADLINE_MS);
-      return hedged(patienceMs, (n) =>
+      return hedged(hedgeDelayMs, (n) =>
         n > 0 && retriesOn === 'all' ? Promise.any([...stubs.keys()].map(put)) : put(first + n),
       );
     };

@@ -6,11 +6,11 @@ const fails = () => Promise.reject(new Error('refused'));
 const succeeds = () => Promise.resolve();
 
 it.each([
-  { first: 'hangs', member: hangs, patienceMs: 1 },
-  { first: 'refuses it', member: fails, patienceMs: 3_600_000 },
+  { first: 'hangs', member: hangs, hedgeDelayMs: 1 },
+  { first: 'refuses it', member: fails, hedgeDelayMs: 3_600_000 },
 ])('a write goes to the next member, and to no further one, if the first $first', async (test) => {
   const tried: number[] = [];
-  await hedged(test.patienceMs, (n) => {
+  await hedged(test.hedgeDelayMs, (n) => {
     tried.push(n);
     return n === 0 ? test.member() : succeeds();
   });

@@ -4,9 +4,9 @@ const ATTEMPTS_MAX = 12;
 
 /**
  * Calls `attempt` with 0, 1, 2 and so on until one call succeeds. The next begins as soon as the last has failed, or
- * has taken `patienceMs`. Earlier calls go on meanwhile, and may still be the first to succeed.
+ * has taken `hedgeDelayMs`. Earlier calls go on meanwhile, and may still be the first to succeed.
  */
-export async function hedged(patienceMs: number, attempt: (n: number) => Promise<unknown>): Promise<void> {
+export async function hedged(hedgeDelayMs: number, attempt: (n: number) => Promise<unknown>): Promise<void> {
   const attempts: Promise<unknown>[] = [];
   for (let n = 0; n < ATTEMPTS_MAX; n++) {
     const last = attempt(n);
@@ -20,7 +20,7 @@ export async function hedged(patienceMs: number, attempt: (n: number) => Promise
         () => true,
         () => false,
       ),
-      setTimeout(patienceMs, false, { ref: false }),
+      setTimeout(hedgeDelayMs, false, { ref: false }),
     ]);
     if (hasSucceeded) return;
   }
