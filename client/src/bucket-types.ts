@@ -51,18 +51,40 @@ export interface KeysOptions extends ListOptions {
 /** The values of one bucket. A client runs its writes of one key in the order of their calls. */
 export interface Bucket<T> {
   readonly name: string;
-  /** Undefined when the key is missing, deleted or expired. */
+  /**
+   * Undefined when the key is missing, deleted or expired.
+   *
+   * @example
+   * ```ts
+   * const themes = circlet.bucket<string>('themes');
+   * const theme = (await themes.get('ada')) ?? 'light';
+   * ```
+   */
   get(key: string, options?: CallOptions): Promise<T | undefined>;
   /** The value with its expiry. A merged value has that of the sibling that expires last. */
   getEntry(key: string, options?: CallOptions): Promise<ValueEntry<T> | undefined>;
   /** Whether the key has a value. It downloads none, unless `merge` has to decide between siblings. */
   has(key: string, options?: CallOptions): Promise<boolean>;
-  /** Replaces what is there, including concurrent values and values that cannot be decoded. */
+  /**
+   * Replaces what is there, including concurrent values and values that cannot be decoded.
+   *
+   * @example
+   * ```ts
+   * const sessions = circlet.bucket<{ user: string }>('sessions');
+   * await sessions.set('f3a9', { user: 'ada' }, { ttlSeconds: 3600 });
+   * ```
+   */
   set(key: string, value: T, options?: WriteOptions): Promise<void>;
   /**
    * Reads the value, calls `change` once, and stores and returns its result, with the old content type and metadata.
    * This is not compare-and-set: when two clients
    * update a key at once, both results are kept and go to `merge`. `change` must not wait for a write of the same key.
+   *
+   * @example
+   * ```ts
+   * const tags = circlet.bucket<string[]>('tags', { merge: (lists) => [...new Set(lists.flat())] });
+   * await tags.update('ada', (list = []) => [...list, 'cake']);
+   * ```
    */
   update(key: string, change: (current: T | undefined) => T | Promise<T>, options?: WriteOptions): Promise<T>;
   /** If `change` returns `UNCHANGED`, this writes nothing and returns the current value. */
@@ -80,18 +102,47 @@ export interface Bucket<T> {
   ): Promise<T | undefined>;
   /** Gives the value a new lifetime, and returns whether the key had one. It never undoes a concurrent write or delete. */
   touch(key: string, options?: TouchOptions): Promise<boolean>;
-  /** Returns whether the key had a value. Two clients that delete it at once can both get true. */
+  /**
+   * Returns whether the key had a value. Two clients that delete it at once can both get true.
+   *
+   * @example
+   * ```ts
+   * const existed = await circlet.bucket('sessions').delete('f3a9');
+   * ```
+   */
   delete(key: string, options?: CallOptions): Promise<boolean>;
-  /** The live keys, in the order of their UTF-8 bytes. It throws rather than skip keys whose replicas are down. */
+  /**
+   * The live keys, in the order of their UTF-8 bytes. It throws rather than skip keys whose replicas are down.
+   *
+   * @example
+   * ```ts
+   * for await (const key of circlet.bucket('orders').keys({ prefix: '2026/', limit: 100 })) console.log(key);
+   * ```
+   */
   keys(options?: KeysOptions): AsyncGenerator<string, void, undefined>;
   /** Like `keys`, with the values, which come in the same responses. */
   entries(options?: KeysOptions): AsyncGenerator<[key: string, value: T], void, undefined>;
   /**
    * The present state of a key, a prefix or the bucket, and then its changes, which may repeat or skip states. It
    * reconnects by itself, and ends on its signal.
+   *
+   * @example
+   * ```ts
+   * for await (const change of circlet.bucket<boolean>('flags').watch({ prefix: 'shop/' })) {
+   *   if (change.type === 'set') console.log(change.key, change.value);
+   * }
+   * ```
    */
   watch(options?: WatchOptions): AsyncGenerator<KeyChange<T>, void, undefined>;
-  /** A local map of the keys that follows their changes. It resolves once it has all of them. */
+  /**
+   * A local map of the keys that follows their changes. It resolves once it has all of them.
+   *
+   * @example
+   * ```ts
+   * const flags = await circlet.bucket<boolean>('flags').mirror();
+   * const isOpen = flags.get('shop/open') ?? false; // sends no request
+   * ```
+   */
   mirror(options?: MirrorOptions<T>): Promise<Mirror<T>>;
   /** The values of the keys that exist. Throws a BatchError if any key fails. */
   getMany(keys: Iterable<string>, options?: CallOptions): Promise<Map<string, T>>;

@@ -58,11 +58,27 @@ export interface ConnectOptions extends QuorumOptions {
 }
 
 export interface Circlet extends Transactions {
-  /** A handle for the values of a bucket. Buckets need not be created, and this sends no request. */
+  /**
+   * A handle for the values of a bucket. Buckets need not be created, and this sends no request.
+   *
+   * @example
+   * ```ts
+   * const tags = circlet.bucket<string[]>('tags', { merge: (lists) => [...new Set(lists.flat())] });
+   * await tags.set('ada', ['tea']);
+   * ```
+   */
   bucket(name: string, options: BucketOptions<string> & { readonly format: 'text' }): Bucket<string>;
   bucket(name: string, options: BucketOptions<Uint8Array> & { readonly format: 'bytes' }): Bucket<Uint8Array>;
   bucket<T = unknown>(name: string, options?: BucketOptions<T>): Bucket<T>;
-  /** A handle for the atomic keys of a bucket, which are separate from its ordinary keys. This sends no request. */
+  /**
+   * A handle for the atomic keys of a bucket, which are separate from its ordinary keys. This sends no request.
+   *
+   * @example
+   * ```ts
+   * const stock = circlet.atomic<number>('stock');
+   * await stock.set('tea', 10);
+   * ```
+   */
   atomic(
     name: string,
     options: AtomicBucketOptions<string> & { readonly format: 'text' },
@@ -81,6 +97,14 @@ export interface Circlet extends Transactions {
 /**
  * Creates a client. It opens connections when it needs them, and only watches and mirrors keep a process alive.
  * Without `url`, it reads `CIRCLET_URL`, and `CIRCLET_TOKEN_FILE` or `CIRCLET_TOKEN`.
+ *
+ * @example
+ * ```ts
+ * import { connect } from 'circlet';
+ *
+ * const circlet = connect({ url: 'http://127.0.0.1:8080' });
+ * await circlet.atomic<number>('visits').increment('home');
+ * ```
  */
 export function connect(options?: Partial<ConnectOptions>): Circlet;
 /** Takes one argument at most. With this form, `Parameters<typeof connect>[0]` is never undefined. */

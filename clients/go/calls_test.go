@@ -10,6 +10,7 @@ import (
 	"net"
 	"net/http"
 	"net/url"
+	"os"
 	"reflect"
 	"strings"
 	"sync/atomic"
@@ -30,6 +31,8 @@ func TestMain(m *testing.M) {
 	cluster = must(circlettest.New())
 	defer cluster.Close()
 	direct = must(circlet.New(circlet.Config{URLs: []string{cluster.URL}}))
+	// The examples find the cluster as an application does.
+	os.Setenv("CIRCLET_URL", cluster.URL)
 	m.Run()
 }
 

@@ -118,18 +118,50 @@ export interface Lock extends Disposal {
  */
 export interface AtomicBucket<T> {
   readonly name: string;
-  /** Undefined when the key is missing, deleted or expired. */
+  /**
+   * Undefined when the key is missing, deleted or expired.
+   *
+   * @example
+   * ```ts
+   * const stock = circlet.atomic<number>('stock');
+   * const count = (await stock.get('tea')) ?? 0;
+   * ```
+   */
   get(key: string, options?: RequestOptions): Promise<T | undefined>;
   /** The value with its expiry, and with its version for `compareAndSet`. */
   getEntry(key: string, options?: RequestOptions): Promise<Entry<T> | undefined>;
   /** Whether the key has a value. It downloads none. */
   has(key: string, options?: RequestOptions): Promise<boolean>;
+  /**
+   * Creates or replaces the value, and returns its version.
+   *
+   * @example
+   * ```ts
+   * await circlet.atomic<string>('codes').set('ada', '493817', { ttlSeconds: 600 });
+   * ```
+   */
   set(key: string, value: T, options?: AtomicWriteOptions): Promise<Version>;
-  /** Stores the value if the key has none. Otherwise it returns undefined. */
+  /**
+   * Stores the value if the key has none. Otherwise it returns undefined.
+   *
+   * @example
+   * ```ts
+   * const logins = circlet.atomic<string>('logins');
+   * if ((await logins.create('ada', 'user-17')) === undefined) console.log('The login is taken.');
+   * ```
+   */
   create(key: string, value: T, options?: AtomicWriteOptions): Promise<Version | undefined>;
   /**
    * Stores the value if the key still has the expected version, or is still missing if `expected` is undefined.
    * Otherwise it returns undefined.
+   *
+   * @example
+   * ```ts
+   * const pages = circlet.atomic<string>('pages');
+   * const entry = await pages.getEntry('home');
+   * const version = await pages.compareAndSet('home', entry, 'Welcome!');
+   * if (version === undefined) console.log('Someone else has changed the page.');
+   * ```
    */
   compareAndSet(
     key: string,
@@ -140,6 +172,12 @@ export interface AtomicBucket<T> {
   /**
    * Replaces the value with the result of `change`, and returns that. If another client writes in between, it
    * backs off and calls `change` again. `change` must not wait for a write of the same key.
+   *
+   * @example
+   * ```ts
+   * const scores = circlet.atomic<number>('scores');
+   * const best = await scores.update('ada', (score = 0) => Math.max(score, 42));
+   * ```
    */
   update(
     key: string,
@@ -159,7 +197,15 @@ export interface AtomicBucket<T> {
     change: Change<T, T | typeof UNCHANGED>,
     options?: RequestOptions & TtlOptions,
   ): Promise<T | undefined>;
-  /** Adds `by`, 1 by default, to an integer and returns the sum. A missing key or field counts as 0. */
+  /**
+   * Adds `by`, 1 by default, to an integer and returns the sum. A missing key or field counts as 0.
+   *
+   * @example
+   * ```ts
+   * const stock = circlet.atomic<number>('stock');
+   * const left = await stock.increment('tea', -1, { min: 0 }); // throws `out_of_range` if none is left
+   * ```
+   */
   increment(key: string, by?: number, options?: IncrementOptions): Promise<number>;
   /** Like `increment`, but returns the sum as `value`, with the key's version and expiry. */
   incrementEntry(key: string, by?: number, options?: IncrementOptions): Promise<Entry<number>>;
@@ -173,16 +219,38 @@ export interface AtomicBucket<T> {
   take(key: string, options?: Omit<UpdateOptions, keyof TtlOptions>): Promise<T | undefined>;
   /** Deletes the key if it still has the expected version, and returns whether it did. */
   compareAndDelete(key: string, expected: Expected, options?: AtomicDeleteOptions): Promise<boolean>;
-  /** The live keys, in the order of their UTF-8 bytes. This is not a snapshot. */
+  /**
+   * The live keys, in the order of their UTF-8 bytes. This is not a snapshot.
+   *
+   * @example
+   * ```ts
+   * for await (const key of circlet.atomic('orders').keys({ prefix: '2026/', limit: 100 })) console.log(key);
+   * ```
+   */
   keys(options?: ListOptions): AsyncGenerator<string, void, undefined>;
   /** Like `keys`, with the values, which come in the same responses. */
   entries(options?: ListOptions): AsyncGenerator<[key: string, value: T], void, undefined>;
   /**
    * The present state of a key, a prefix or the bucket, and then its changes, which may repeat or skip states. It
    * reconnects by itself, and ends on its signal.
+   *
+   * @example
+   * ```ts
+   * for await (const change of circlet.atomic<boolean>('flags').watch({ prefix: 'shop/' })) {
+   *   if (change.type === 'set') console.log(change.key, change.value);
+   * }
+   * ```
    */
   watch(options?: WatchOptions): AsyncGenerator<KeyChange<T, Entry<T>>, void, undefined>;
-  /** A local map of the keys that follows their changes. It resolves once it has all of them. */
+  /**
+   * A local map of the keys that follows their changes. It resolves once it has all of them.
+   *
+   * @example
+   * ```ts
+   * const flags = await circlet.atomic<boolean>('flags').mirror();
+   * const isOpen = flags.get('shop/open') ?? false; // sends no request
+   * ```
+   */
   mirror(options?: MirrorOptions<T, Entry<T>>): Promise<Mirror<T>>;
   /** The values of the keys that exist, read in batches. This is not a snapshot. Throws a BatchError if any key fails. */
   getMany(keys: Iterable<string>, options?: RequestOptions): Promise<Map<string, T>>;
@@ -192,9 +260,27 @@ export interface AtomicBucket<T> {
   deleteMany(keys: Iterable<string>, options?: RequestOptions): Promise<void>;
   /** Deletes every key, or those with the prefix, and returns their number. It throws at the first batch in which a key fails. */
   deleteAll(options?: Omit<DeleteAllOptions, keyof QuorumOptions>): Promise<number>;
-  /** Waits for its turn, and holds the key as a lock until `release`. The lock is not reentrant. */
+  /**
+   * Waits for its turn, and holds the key as a lock until `release`. The lock is not reentrant.
+   *
+   * @example
+   * ```ts
+   * await using lock = await circlet.atomic('locks').lock('report', { waitMs: 5000 });
+   * console.log('fencing token', lock.token);
+   * ```
+   */
   lock(key: string, options?: LockOptions): Promise<Lock>;
-  /** Holds the lock while `work` runs. Throws `lock_lost` if the lease may have ended before `work` did. */
+  /**
+   * Holds the lock while `work` runs. Throws `lock_lost` if the lease may have ended before `work` did.
+   *
+   * @example
+   * ```ts
+   * await circlet.atomic('locks').withLock('report', async (lock) => {
+   *   // The write fails if another process has got the lock meanwhile.
+   *   await circlet.transaction().checkLock(lock).set(circlet.atomic('reports'), 'daily', 'done').commit();
+   * });
+   * ```
+   */
   withLock<R>(key: string, work: (lock: Lock) => R | Promise<R>, options?: LockOptions): Promise<R>;
   /** Who holds the lock, or undefined if nobody does. It needs only the right `read`. */
   holder(key: string, options?: RequestOptions): Promise<LockHolder | undefined>;

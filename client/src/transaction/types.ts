@@ -90,14 +90,47 @@ export type Snapshot<Keys extends readonly SnapshotKey[]> = {
 
 /** The calls of a client that cover up to 64 atomic keys in any buckets. */
 export interface Transactions {
-  /** Begins a list of steps. Nothing is sent until its `commit`. */
+  /**
+   * Begins a list of steps. Nothing is sent until its `commit`.
+   *
+   * @example
+   * ```ts
+   * const accounts = circlet.atomic<number>('accounts');
+   * await circlet
+   *   .transaction()
+   *   .increment(accounts, 'ada', -10, { min: 0 })
+   *   .increment(accounts, 'bob', 10)
+   *   .commit();
+   * ```
+   */
   transaction(): Transaction;
   /**
    * Runs `work`, commits its steps, and returns its result. If a key that it read has changed meanwhile, it runs again,
    * so it must have no other effects. Its result or error counts only if all that it read was true at one moment.
+   *
+   * @example
+   * ```ts
+   * const accounts = circlet.atomic<number>('accounts');
+   * await circlet.transact(async (tx) => {
+   *   const balance = (await tx.get(accounts, 'ada')) ?? 0;
+   *   tx.delete(accounts, 'ada').increment(accounts, 'bob', balance);
+   * });
+   * ```
    */
   transact<R>(work: (tx: TransactionAttempt) => R | Promise<R>, options?: TransactOptions): Promise<R>;
-  /** Reads the keys at one moment. A key without a value gives undefined. */
+  /**
+   * Reads the keys at one moment. A key without a value gives undefined.
+   *
+   * @example
+   * ```ts
+   * const accounts = circlet.atomic<number>('accounts');
+   * const [ada, bob] = await circlet.snapshot([
+   *   [accounts, 'ada'],
+   *   [accounts, 'bob'],
+   * ]);
+   * const total = (ada?.value ?? 0) + (bob?.value ?? 0);
+   * ```
+   */
   snapshot<Keys extends readonly SnapshotKey[] | []>(
     keys: Keys,
     options?: RequestOptions,
