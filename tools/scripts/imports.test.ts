@@ -30,8 +30,10 @@ it('no source files import each other in a cycle, even for types or on demand', 
 function declaredIn(folder: string): string[] {
   const file = join(ROOT, folder, 'package.json');
   if (!existsSync(file)) return declaredIn('.');
-  const { name, dependencies, devDependencies } = JSON.parse(readFileSync(file, 'utf8'));
-  return [name, ...Object.keys({ ...dependencies, ...devDependencies })];
+  const { name, dependencies, devDependencies, workspaces = [] } = JSON.parse(readFileSync(file, 'utf8'));
+  // If the root listed a workspace as a dependency, turbo would put its files into every cache key.
+  const linked = workspaces.map((workspace: string) => `@circlet/${workspace}`);
+  return [name, ...linked, ...Object.keys({ ...dependencies, ...devDependencies })];
 }
 
 it("every imported package is in the workspace's package.json or, for a test, in the root's", () => {
