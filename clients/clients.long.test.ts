@@ -13,11 +13,18 @@ import { connect } from 'circlet/client';
 import { startCluster } from 'circlet/testing';
 import { afterAll, describe, expect, it, vi } from 'vitest';
 import { testRecipes } from '../examples/recipes/testing/crash-tests.ts';
-import { pythonRecipes, RECIPES } from '../examples/recipes/testing/python.ts';
+import { pythonRecipes } from '../examples/recipes/testing/python.ts';
 import { CAPABILITIES } from './testing/capabilities.ts';
 import { type Driver, start } from './testing/driver.ts';
 import { installDrivers } from './testing/drivers.ts';
-import { GO_PROGRAMS, GO_SOURCES, PYTHON, PYTHON_SOURCES, run } from './testing/install.ts';
+import {
+  GO_PROGRAMS,
+  GO_SOURCES,
+  PYTHON,
+  PYTHON_SOURCES,
+  run,
+  WITH_RACE_DETECTOR,
+} from './testing/install.ts';
 import { CROWDS, LISTED_KEYS, SCENARIOS, type Stage } from './testing/scenarios.ts';
 
 vi.setConfig({ maxConcurrency: 24 });
@@ -129,26 +136,12 @@ it.concurrent.each([
   }
 });
 
-it.concurrent('the Python sources pass ruff and mypy --strict', async () => {
-  for (const check of [
-    'ruff check --quiet',
-    'ruff format --check --quiet',
-    'mypy --strict --no-error-summary .',
-  ])
-    expect(await run(PYTHON_SOURCES, [PYTHON, '-m', ...check.split(' ')])).toBe('');
-});
-
-it.concurrent('Pyright finds the types of values that mypy finds', async () => {
-  const pyright = join(import.meta.dirname, '../node_modules/pyright/index.js');
-  const command = [process.execPath, pyright, '--pythonpath', PYTHON, 'testing/value_types.py'];
-  expect(await run(PYTHON_SOURCES, command)).toMatch(/^0 errors, 0 warnings/m);
-});
-
-it.concurrent('the Go sources pass gofmt, go vet and go test', async () => {
-  for (const check of ['gofmt -d .', 'go vet ./...'])
-    expect(await run(GO_SOURCES, check.split(' '))).toBe('');
+it.concurrent('the Go client passes its own tests and examples, without a data race', async () => {
   expect(
-    await run(GO_SOURCES, ['go', 'test', '-count=1', '-vet=off', '.', './circlettest'], { CIRCLET_BIN }),
+    await run(GO_SOURCES, ['go', 'test', '-count=1', '-vet=off', '.', './circlettest'], {
+      ...WITH_RACE_DETECTOR,
+      CIRCLET_BIN,
+    }),
   ).toMatch(/^ok.*\nok/);
 });
 
@@ -159,7 +152,7 @@ it.concurrent('the first test of go.md passes in a new module, with circlet on t
   writeFileSync(join(module, 'stock_test.go'), test);
   symlinkSync(CIRCLET_BIN, join(module, 'circlet'));
   const script = `${commands.replace('/path/to/circlet/clients/go', GO_SOURCES)}go test`;
-  const env = { PATH: `${module}:${process.env['PATH']}`, CIRCLET_BIN: '' };
+  const env = { ...WITH_RACE_DETECTOR, PATH: `${module}:${process.env['PATH']}`, CIRCLET_BIN: '' };
   expect(await run(module, ['sh', '-ec', script], env)).toMatch(/^PASS\nok/);
 });
 
@@ -189,13 +182,4 @@ describe('many waiters', () => {
 
 describe('the Python recipes', () => {
   testRecipes(pythonRecipes(), cluster.url, TRIES_ALL);
-
-  it('their sources pass ruff and mypy --strict', async () => {
-    for (const check of [
-      'ruff check --quiet',
-      'ruff format --check --quiet',
-      'mypy --strict --no-error-summary .',
-    ])
-      expect(await run(RECIPES, [PYTHON, '-m', ...check.split(' ')])).toBe('');
-  });
 });

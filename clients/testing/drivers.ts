@@ -10,6 +10,7 @@ export async function installDrivers(): Promise<Record<'JavaScript' | 'Python' |
     JavaScript: javascriptDriver,
     Python: programDriver(PYTHON, join(PYTHON_SOURCES, 'testing/driver.py')),
     asyncio: programDriver(PYTHON, join(PYTHON_SOURCES, 'testing/driver.py'), 'async'),
-    Go: programDriver(join(GO_PROGRAMS, 'driver')),
+    // Without this setting, the driver would only print a data race, and no test would fail.
+    Go: programDriver('env', 'GORACE=halt_on_error=1', join(GO_PROGRAMS, 'driver')),
   };
 }

@@ -19,18 +19,22 @@ const ENV = {
   MYPY_CACHE_DIR: join(TOOLS, 'mypy'),
 };
 
+/** The tests build all Go programs with the race detector, which needs a C compiler. */
+export const WITH_RACE_DETECTOR = { CGO_ENABLED: '1', GOFLAGS: `${ENV.GOFLAGS} -race` };
+
 /** Returns the program's output, or throws with it. */
 export async function run(
   cwd: string,
   [program = '', ...args]: readonly string[],
   env: NodeJS.ProcessEnv = {},
+  timeoutMs = 170_000,
 ): Promise<string> {
   try {
     return (
       await promisify(execFile)(program, args, {
         cwd,
         env: { ...process.env, ...ENV, ...env },
-        timeout: 170_000,
+        timeout: timeoutMs,
       })
     ).stdout;
   } catch (error) {
@@ -53,5 +57,7 @@ export async function installGo(): Promise<void> {
   copyFileSync(join(GO_SOURCES, 'example/main.go'), join(GO_PROGRAMS, 'main.go'));
   await run(GO_PROGRAMS, ['go', 'mod', 'init', 'example']);
   await run(GO_PROGRAMS, ['go', 'mod', 'edit', '-require=circlet@v0.0.0', `-replace=circlet=${GO_SOURCES}`]);
-  await run(GO_PROGRAMS, ['go', 'build', '-o', '.', '.', 'circlet/internal/driver']);
+  // The first build also compiles the standard library, which takes minutes on a busy machine.
+  const build = ['go', 'build', '-o', '.', '.', 'circlet/internal/driver'];
+  await run(GO_PROGRAMS, build, WITH_RACE_DETECTOR, 600_000);
 }

@@ -1,4 +1,4 @@
-"""Uses the client from openapi-python-client as a new user would: it sets neither `form`, `siblings` nor `Accept`."""
+"""Uses the client from openapi-python-client as a new user would: without `form`, `siblings` or `Accept`."""
 
 import sys
 from base64 import b64decode

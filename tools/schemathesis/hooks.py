@@ -1,4 +1,5 @@
-"""Fits Schemathesis to the rules that the OpenAPI document can state only in prose, and guards against its own faults."""
+"""Fits Schemathesis to the rules that the OpenAPI document states only in prose, and guards against the
+faults of Schemathesis itself."""
 
 import base64
 import os
@@ -16,7 +17,7 @@ WAIT_SECONDS_MAX = 60
 
 
 def end_run(crash):
-    """Schemathesis would skip the remaining operations of a crashed worker, and report their phase as passed."""
+    """Schemathesis would skip a crashed worker's remaining operations, and report their phase as passed."""
     threading.__excepthook__(crash)
     os._exit(2)
 
@@ -44,11 +45,17 @@ def after_call(context, case, response):
 
 
 def keep_invalid(case):
-    """The document names one spelling of each value. The server takes others too, so they must not count as invalid."""
+    """The document names one spelling of each value. The server takes others too, so they are not invalid."""
     for name, value in (case.query or {}).items():
         if str(value).strip("[]'").lower() in OTHER_SPELLINGS:
             case.query[name] = "\0"
-    for name in ("Circlet-Idempotency-TTL", "Circlet-Retry", "Circlet-TTL", "Idempotency-Key", "If-None-Match"):
+    for name in (
+        "Circlet-Idempotency-TTL",
+        "Circlet-Retry",
+        "Circlet-TTL",
+        "Idempotency-Key",
+        "If-None-Match",
+    ):
         if str((case.headers or {}).get(name)).strip().lower() in OTHER_SPELLINGS:
             case.headers[name] = "not valid"
     keep_null_lists_invalid(case.body)
@@ -85,7 +92,9 @@ def make_valid(case):
         case.path_parameters["bucket"] = "shorter"
     for name, most in NUMBERS_MAX.items():
         if name in headers:
-            headers[name] = re.sub("[0-9]+", lambda number: str(min(int(number[0]), most)), str(headers[name]))
+            headers[name] = re.sub(
+                "[0-9]+", lambda number, most=most: str(min(int(number[0]), most)), str(headers[name])
+            )
     # A receipt and a lease have narrower bounds than their syntax.
     if "Circlet-Idempotency-TTL" in headers:
         headers["Circlet-Idempotency-TTL"] = "10"
@@ -101,7 +110,7 @@ def make_valid(case):
         headers["If-Match"] = headers["If-Match"][: len("revision=") + 19]
     if "lease" in case.query:
         case.query["lease"] = case.query["lease"].split("-")[0] + "-1"
-    # A release needs a lease or the acquisition's Idempotency-Key, and the document can only call each optional.
+    # A release needs a lease or the acquisition's Idempotency-Key, and the document calls each optional.
     if case.path.startswith("/v1/locks/") and case.method == "DELETE" and "lease" not in case.query:
         headers.setdefault("Idempotency-Key", "acquisition")
     if "If-Match" in headers and case.method not in ("GET", "HEAD"):
@@ -112,7 +121,11 @@ def make_valid(case):
     ):
         headers.pop("Idempotency-Key", None)
     # A deleted value cannot be returned to a retry, so the server refuses an Idempotency-Key here.
-    if case.path.startswith("/v1/atomic/") and case.method == "DELETE" and case.query.get("returnvalue") == "1":
+    if (
+        case.path.startswith("/v1/atomic/")
+        and case.method == "DELETE"
+        and case.query.get("returnvalue") == "1"
+    ):
         headers.pop("Idempotency-Key", None)
     if "Idempotency-Key" not in headers:
         headers.pop("Circlet-Sequence", None)
@@ -162,7 +175,10 @@ def make_operations_valid(operations):
     for operation in operations:
         if "min" in operation and "max" in operation:
             operation["min"], operation["max"] = sorted([operation["min"], operation["max"]])
-        if operation["op"] == "set" and len(operation["path"]) + depth_of(operation["value"]) > PATCH_DEPTH_MAX:
+        if (
+            operation["op"] == "set"
+            and len(operation["path"]) + depth_of(operation["value"]) > PATCH_DEPTH_MAX
+        ):
             operation["value"] = None
 
 

@@ -3,7 +3,7 @@ import { programDriver } from '../../../clients/testing/driver.ts';
 import { PYTHON } from '../../../clients/testing/install.ts';
 import type { Recipes } from './crash-tests.ts';
 
-export const RECIPES: string = join(import.meta.dirname, '..');
+const RECIPES = join(import.meta.dirname, '..');
 
 /** The Python recipes, in a process that runs until the test file ends. The Python client must be installed. */
 export function pythonRecipes(): Recipes {
