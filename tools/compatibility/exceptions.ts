@@ -87,5 +87,10 @@ export const EXCEPTIONS: Readonly<Record<string, readonly Exception[]>> = {
       runs: ['clients'],
       why: 'It expects a key that is deleted and then created to keep the expiry of the deleted value.',
     },
+    {
+      title: 'shares one writer id with all other writes of its primary',
+      runs: ['clients'],
+      why: 'It counts one writer id for transactions that only increment, which now overlap as the manual lets increments do.',
+    },
   ],
 };

@@ -17,8 +17,14 @@ export interface Check {
 
 export type Write = { readonly target: Target } & (
   | { readonly op: 'put'; readonly value: Draft; readonly expiry: Expiry; readonly followsDelete?: boolean }
-  /** For each step, the body that its PATCH would have. */
-  | { readonly op: 'patch'; readonly patches: readonly Draft[]; readonly expiry: Expiry }
+  | {
+      readonly op: 'patch';
+      /** For each step, the body that its PATCH would have. */
+      readonly patches: readonly Draft[];
+      readonly expiry: Expiry;
+      /** Every step is an `increment`. */
+      readonly onlyIncrements: boolean;
+    }
   | { readonly op: 'delete' }
 );
 
@@ -123,7 +129,8 @@ function namesVersion({ etag, revision }: Check): boolean {
 function merged(earlier: Write, later: Write): Write {
   if (earlier.op === 'patch' && later.op === 'patch') {
     const expiry = keptExpiry(earlier.expiry, later.expiry);
-    return { ...earlier, patches: [...earlier.patches, ...later.patches], expiry };
+    const onlyIncrements = earlier.onlyIncrements && later.onlyIncrements;
+    return { ...earlier, patches: [...earlier.patches, ...later.patches], expiry, onlyIncrements };
   }
   if (earlier.op === 'patch' || later.op === 'patch')
     throw invalidParameter(

@@ -25,10 +25,7 @@ export const COMMITTED: Shape = {
   results: [{ 'counter?': 'number' }],
 };
 
-/**
- * Sends a transaction after the client's earlier writes of its keys. They would hold it up anyway, and so the client
- * needs only one writer id, and one receipt, on a busy primary.
- */
+/** Sends a transaction after the client's earlier writes of its keys, except that increments overlap. */
 export async function commit(
   { http, lanes, raw }: AtomicParts,
   operations: readonly Operation[],
@@ -37,7 +34,12 @@ export async function commit(
   if (operations.length === 0) return committedOf(operations, { results: [] });
   const writes = operations.flatMap(({ write }) => write ?? []);
   const paths = writes.map(({ target }) => target.path);
-  return await lanes.exclusiveAll(paths, options.signal, async () => {
+  const shared = operations
+    .filter(isOnlyIncremented)
+    .map(({ at }) => at.path)
+    // The caller's own writer id may have only one request in flight on the primary.
+    .filter((path) => options.sequence === undefined || path !== paths[0]);
+  return await lanes.transaction(paths, shared, options.signal, async () => {
     for (const write of writes)
       if (write.op === 'put' && write.target.options.schema !== undefined)
         await abortable(write.target.codec.verify(write.value(), write.target), options.signal);
@@ -48,6 +50,10 @@ export async function commit(
     const reply = await send(http, operations, body, paths[0], options);
     return committedOf(operations, jsonOf(reply, COMMITTED, 'unknown') as wire.TransactionResult);
   });
+}
+
+function isOnlyIncremented({ check, write }: Operation): boolean {
+  return check === undefined && write?.op === 'patch' && write.onlyIncrements;
 }
 
 /** A transaction is numbered and retried as a write of its primary. Without one it only checks, and is safe to repeat. */

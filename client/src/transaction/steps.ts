@@ -85,7 +85,8 @@ export class Steps implements TransactionSteps {
           'The amount must be a safe integer, as in increment(bucket, key, 1, options).',
         );
       const fields = typeof path === 'string' ? [path] : path;
-      this.#plan.write(this.#patch(target, [{ op: 'increment', path: fields, by, min, max }], ttl));
+      const patch = this.#patch(target, [{ op: 'increment', path: fields, by, min, max }], ttl);
+      this.#plan.write({ ...patch, onlyIncrements: true });
     });
   }
 
@@ -109,12 +110,12 @@ export class Steps implements TransactionSteps {
     return { op: 'put', target, expiry: expiryOf(target, ttl), value: this.#digits.value(target, value) };
   }
 
-  #patch(target: Target, operations: readonly PatchOperation[], ttl: TtlOptions): Write {
+  #patch(target: Target, operations: readonly PatchOperation[], ttl: TtlOptions): Write & { op: 'patch' } {
     if ((target.options.format ?? 'json') !== 'json')
       throw invalidParameter('increment() and patch() need a handle with the format json.');
     const patch = this.#digits.patch(target, operations);
     if (operations.length === 0) throw invalidParameter('patch() needs at least one operation.');
-    return { op: 'patch', target, expiry: expiryOf(target, ttl), patches: [patch] };
+    return { op: 'patch', target, expiry: expiryOf(target, ttl), patches: [patch], onlyIncrements: false };
   }
 }
 

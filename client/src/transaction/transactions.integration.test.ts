@@ -143,13 +143,12 @@ describe('a transaction', () => {
     expect(await stored()).toEqual({});
   });
 
-  it('shares one writer id with all other writes of its primary, and runs in the order of the calls', async () => {
-    const { client, near, proxy, stored } = await setUp();
+  it('counts once while it overlaps with increments of its primary, and keeps its place among other writes', async () => {
+    const { client, near, stored } = await setUp();
     const add = () =>
       client.transaction().check(near, 'c', undefined).increment(near, 'a').increment(near, 'b').commit();
-    await Promise.all([add(), near.set('a', 100), ...range(10).map(add)]);
-    expect(await stored()).toEqual({ a: 110, b: 11 });
-    expect(new Set(proxy.seen.map(({ headers }) => headers['idempotency-key'])).size).toBe(1);
+    await Promise.all([add(), near.set('a', 100), ...range(10).flatMap(() => [add(), near.increment('a')])]);
+    expect(await stored()).toEqual({ a: 120, b: 11 });
   });
 
   it('sends nothing if it is empty or has a mistake', async () => {

@@ -17,7 +17,7 @@ export class Turns {
   readonly #queue = new KeyQueue();
 
   isTaken(path: string): boolean {
-    return !this.#queue.isIdle(path);
+    return this.#queue.lengthOf(path) > 0;
   }
 
   /** Waits for all the keys at once, so a caller that holds no other turn cannot deadlock. */
