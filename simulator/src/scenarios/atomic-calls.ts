@@ -30,8 +30,8 @@ export interface Writer {
 const text = new TextEncoder();
 const VALUE_BYTES_MAX = 65_536;
 
-export function atomicKeyNamed(name: string): FullKey {
-  return atomicKey(text.encode('bucket'), text.encode(name));
+export function atomicKeyNamed(name: string, bucket = 'bucket'): FullKey {
+  return atomicKey(text.encode(bucket), text.encode(name));
 }
 
 /** Builds the action as the HTTP layer does. Without a command it is a get. */

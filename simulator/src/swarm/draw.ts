@@ -39,7 +39,11 @@ export class Draw {
 
   /** Returns a random non-empty subset, which is a proper one if there are at least two items. */
   some<T>(from: readonly T[]): readonly T[] {
-    const shuffled = from.map((item) => ({ item, at: this.prng.next() })).toSorted((a, b) => a.at - b.at);
-    return shuffled.slice(0, this.between(1, Math.max(1, from.length - 1))).map(({ item }) => item);
+    return this.shuffled(from).slice(0, this.between(1, Math.max(1, from.length - 1)));
+  }
+
+  shuffled<T>(items: readonly T[]): readonly T[] {
+    const drawn = items.map((item) => ({ item, at: this.prng.next() }));
+    return drawn.toSorted((a, b) => a.at - b.at).map(({ item }) => item);
   }
 }

@@ -65,6 +65,8 @@ export interface Shape {
   readonly atomicKeys?: number;
   /** Whether transactions change the atomic keys, which then have the roles in `transactions/keys.ts`. */
   readonly hasTransactions?: boolean;
+  /** The number of further atomic keys, which only orders write. */
+  readonly shopKeys?: number;
   /** How long receipts are kept, if so briefly that deleted atomic keys are reaped within the run. */
   readonly receiptMs?: number;
   readonly clients: number;
@@ -246,7 +248,7 @@ export interface AtomicStep {
 export type LockVerb = 'acquire' | 'renew' | 'release';
 
 export type TransactionVerb =
-  /** Reads all three keys at one moment. */
+  /** Reads all its keys at one moment. */
   | 'read'
   /** Moves an amount between two accounts, or from one to two. */
   | 'transfer'
@@ -263,6 +265,8 @@ export type TransactionVerb =
   | 'skew'
   /** Writes a key, and checks a token of the lock. */
   | 'fenced'
+  /** Signs all its keys, which are those of the shop. */
+  | 'order'
   | LockVerb;
 
 export interface PlannedTransaction
@@ -272,8 +276,10 @@ export interface PlannedTransaction
   > {
   readonly kind: 'transaction';
   readonly verb: TransactionVerb;
-  /** Three keys, of which the verb takes the first ones. */
+  /** Three keys, of which the verb takes the first ones, or up to 64 of the shop. */
   readonly atomicKeys: readonly number[];
+  /** An order is refused if the stock has had this many. */
+  readonly limit?: number;
   /** After a success, the client reads the last key through the next coordinator. */
   readonly readsBack?: boolean;
 }

@@ -15,7 +15,6 @@ import { TRANSFER_KINDS, StateTransfers } from '../checks/state-transfers.ts';
 import type { Invariant, Violation } from '../checks/violation.ts';
 import { SqliteDisk } from '../world/disks/sqlite-disk.ts';
 import type { Disk } from '../world/disk.ts';
-import { atomicKeyNamed } from '../scenarios/atomic-calls.ts';
 import { keyNamed, Story } from '../scenarios/story.ts';
 import type { Frame, Match } from '../world/tap.ts';
 import type { World } from '../world/world.ts';
@@ -32,7 +31,7 @@ import type { Outcome } from './outcome.ts';
 import type { Plan } from './plan.ts';
 import { narrateCopies } from './narrate-copies.ts';
 import { ClusterBackups } from '../world/cluster-backups.ts';
-import { LOCK_QUEUE } from './transactions/keys.ts';
+import { atomicKeysOf } from './transactions/keys.ts';
 import { TransactionRun } from './transactions/run.ts';
 import { Watchers } from './watch/watchers.ts';
 
@@ -125,16 +124,9 @@ class Run {
     const bus = new BusWatch((invariant, what) => this.blame(invariant, what));
     const transfers = new StateTransfers(keyAt);
     const ticks = new Ticks();
-    const atomicNames = Array.from({ length: plan.shape.atomicKeys ?? 0 }, (_, i) => `atomic-${i}`);
-    if (plan.shape.hasTransactions) atomicNames.push(LOCK_QUEUE);
-    this.atomicKeys = atomicNames.map((name) => {
-      return new AtomicLedger(
-        name,
-        atomicKeyNamed(name),
-        (invariant, what) => this.blame(invariant, what),
-        ticks,
-      );
-    });
+    this.atomicKeys = atomicKeysOf(plan.shape).map(
+      ({ name, key }) => new AtomicLedger(name, key, (invariant, what) => this.blame(invariant, what), ticks),
+    );
     const watch = new ReplicaWatch({
       atomicKeys: this.atomicKeys,
       receiptMs: plan.shape.receiptMs,
@@ -193,6 +185,7 @@ class Run {
       observe({ kind: ['proposeReply', 'stepReply', 'earlyState', 'voteReply'] }, (message, frame) =>
         voters.toCoordinator(message, frame),
       );
+      observe({ kind: 'earlyState' }, () => this.atomicClients?.calls.count('early state'));
     }
     if (shape.watchers !== undefined) {
       const reports = new ChangeReports(

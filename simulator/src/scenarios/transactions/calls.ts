@@ -1,4 +1,5 @@
 import type {
+  AttemptReport,
   SnapshotResult,
   TransactionOperation,
   TransactionResult,
@@ -33,11 +34,11 @@ export function submit(
     readonly atMs: number;
     readonly timeoutMs: number;
   },
-  done: (result: Result) => void,
+  done: (result: Result, attempts: readonly AttemptReport[]) => void,
 ): void {
   if (commands.every(({ command }) => command === undefined)) {
-    world.submitSnapshot(via, { ...times, keys: commands.map(({ key }) => key) }, ({ result }) =>
-      done(result),
+    world.submitSnapshot(via, { ...times, keys: commands.map(({ key }) => key) }, ({ result, attempts }) =>
+      done(result, attempts),
     );
     return;
   }
@@ -47,7 +48,9 @@ export function submit(
   }));
   const content = commands.map(({ command }) => (command?.kind === 'lock' ? `${command.token}` : command));
   const identity = writer && identityOf(world, content, writer);
-  world.submitTransaction(via, { ...times, operations, identity }, ({ result }) => done(result));
+  world.submitTransaction(via, { ...times, operations, identity }, ({ result, attempts }) =>
+    done(result, attempts),
+  );
 }
 
 function operationOf(

@@ -59,6 +59,11 @@ export class AtomicCalls {
     });
   }
 
+  /** Counts a response, or another event, for the summary of the run. */
+  count(name: string): void {
+    this.answered[name] = (this.answered[name] ?? 0) + 1;
+  }
+
   /** Sends one attempt, and calls `done` with its answer or when the client gives up. */
   send(call: AtomicCall, via: string, done: (answer: Answer) => void): void {
     const { story, watch, narrate } = this.options;
@@ -107,7 +112,7 @@ export class AtomicCalls {
       if (isFinished) return;
       isFinished = true;
       this.waiting--;
-      this.answered[`${kind} ${outcome}`] = (this.answered[`${kind} ${outcome}`] ?? 0) + 1;
+      this.count(`${kind} ${outcome}`);
       this.later(0, () => done(answer));
     };
     this.waiting++;

@@ -3,7 +3,7 @@ import type { Draw } from '../draw.ts';
 import type { AtomicStep, AtomicVerb, FaultStep, Shape, PlannedTransaction } from '../plan.ts';
 
 export interface AtomicPart {
-  readonly shape: Pick<Shape, 'atomicKeys' | 'hasTransactions' | 'receiptMs'>;
+  readonly shape: Pick<Shape, 'atomicKeys' | 'hasTransactions' | 'shopKeys' | 'receiptMs'>;
   readonly steps: readonly (AtomicStep | PlannedTransaction | FaultStep)[];
 }
 

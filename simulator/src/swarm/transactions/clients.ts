@@ -8,7 +8,12 @@ import {
   type Transaction,
   type TransactionAnswer,
 } from '../../checks/transactions/history.ts';
-import { type KeyCommand, submit, transactionAnswerOf } from '../../scenarios/transactions/calls.ts';
+import {
+  type KeyCommand,
+  type Result,
+  submit,
+  transactionAnswerOf,
+} from '../../scenarios/transactions/calls.ts';
 import { type AtomicCalls, failureName } from '../atomic/calls.ts';
 import type { ClientsOptions } from '../operation.ts';
 import type { PlannedTransaction } from '../plan.ts';
@@ -27,6 +32,8 @@ interface Call {
 }
 
 const RETRY_MS = 50;
+const MANY = 10;
+const WIDE = 32;
 
 /** The clients that send a plan's transactions, and their history. */
 export class TransactionClients {
@@ -115,12 +122,13 @@ export class TransactionClients {
     );
     const record = this.ticks.attempt(attempts, atMs);
     this.calls.track<TransactionAnswer>({ kind: 'transaction', name, via, timeoutMs }, done, (finish) =>
-      submit(world, via, commands, { writer, atMs, timeoutMs }, (result) => {
+      submit(world, via, commands, { writer, atMs, timeoutMs }, (result, reports) => {
         const answer = transactionAnswerOf(result, parts);
         const isLockLost = lock !== undefined && answer.kind === 'refused' && answer.index === parts.length;
         record(isLockLost ? { kind: 'none' } : answer);
         const outcome = result.kind === 'failed' ? failureName(result.failure) : result.kind;
         narrate(`${name}: ${outcome}, ${describeTransactionAnswer(answer)}`);
+        this.countReach(result, parts.length, reports.at(-1)?.group?.size ?? 1);
         if (isLockLost) lock.ownership.wasRefused = true;
         if (result.kind === 'committed' && result.revision !== undefined) lock?.onCommit(result.revision);
         if (result.kind === 'read' && answer.kind === 'done') this.checkSum(transaction, answer.answers);
@@ -129,6 +137,13 @@ export class TransactionClients {
         finish(answer, outcome);
       }),
     );
+  }
+
+  /** Shows in the summary that the seeds reach groups and wide transactions. */
+  private countReach({ kind }: Result, keys: number, members: number): void {
+    if (members > 1)
+      this.calls.count(`transaction ${kind} in a group of ${members < MANY ? 'a few' : `${MANY} or more`}`);
+    if (keys >= WIDE) this.calls.count(`transaction ${kind} with ${WIDE} or more keys`);
   }
 
   private checkSum({ name, parts }: Transaction, values: readonly Answer[]): void {

@@ -5,16 +5,16 @@ import {
   SHORT_RECEIPT_MS,
   TURNING_POINTS,
 } from '../atomic/draw-atomic.ts';
-import { COORDINATOR_NAMES } from '../../world/zones.ts';
 import { Draw } from '../draw.ts';
-import type {
-  AtomicStep,
-  AtomicVerb,
-  FaultStep,
-  Shape,
-  PlannedTransaction,
-  TransactionVerb,
-} from '../plan.ts';
+import type { AtomicVerb, FaultStep, Shape, TransactionVerb } from '../plan.ts';
+import {
+  drawInterruption,
+  drawOrder,
+  drawQueue,
+  drawShopKeys,
+  QUEUE_MS,
+  type Request,
+} from './draw-queues.ts';
 import { ACCOUNTS, LOCK, NAMES } from './keys.ts';
 
 /** Every seed from this one on has transactions. */
@@ -39,11 +39,10 @@ const MIXES: readonly Mix[] = [
   { keys: NAMES, verbs: ['acquire', 'renew', 'release', 'fenced', 'fenced', 'fenced'], alone: ['get'] },
 ];
 
-type Unnumbered = Omit<PlannedTransaction, 'id'> | Omit<AtomicStep, 'id'> | FaultStep;
-
 /**
  * Draws transactions, and operations on their single keys. As in `drawAtomic`, a thin stream meets all of the plan's
  * `faults`, and a few bursts add races. In most bursts, a coordinator also dies or pauses in the middle of a transaction.
+ * Queues add groups.
  */
 export function drawTransactions(
   draw: Draw,
@@ -59,14 +58,14 @@ export function drawTransactions(
     sequenced: 0,
     ttls: draw.pick([0, 0.2, 0.8]),
   };
-  const drawRequest = ({ keys, verbs, alone }: Mix, atMs: number): Unnumbered => {
+  const drawRequest = ({ keys, verbs, alone }: Mix, atMs: number, aloneShare = 0.35): Request => {
     const { atomicKey, ...step } = drawStep(
       draw,
       { ...workload, ...(keys === ACCOUNTS && { ttls: 0 }) },
       draw.pick(keys),
       atMs,
     );
-    if (draw.chance(0.35)) {
+    if (draw.chance(aloneShare)) {
       const verb = draw.pick(alone);
       return { ...step, atomicKey, verb, retries: verb === 'touch' ? 0 : step.retries };
     }
@@ -74,18 +73,21 @@ export function drawTransactions(
     const atomicKeys = [atomicKey, ...(draw.chance(0.5) ? others : others.toReversed())];
     return { ...step, kind: 'transaction', verb: draw.pick(verbs), atomicKeys, readsBack: draw.chance(0.5) };
   };
-  const steps = Array.from({ length: draw.between(10, 25) }, () =>
+  const steps: (Request | FaultStep)[] = Array.from({ length: draw.between(10, 25) }, () =>
     drawRequest(draw.pick(MIXES), draw.share() * busyMs),
   );
   const turningPoints = faults.filter(({ fault }) => TURNING_POINTS.has(fault));
-  for (let bursts = draw.between(2, 4); bursts > 0; bursts--) {
-    const mix = draw.pick(MIXES);
-    const forMs = draw.scale(30, 5_000);
+  const drawStart = (forMs: number): number => {
     const isAimed = turningPoints.length > 0 && draw.chance(0.7);
     const aimMs = isAimed
       ? draw.pick(turningPoints).atMs + draw.scale(100, 5_000) - forMs
       : draw.share() * busyMs;
-    const atMs = Math.max(0, Math.min(aimMs, busyMs - forMs));
+    return Math.max(0, Math.min(aimMs, busyMs - forMs));
+  };
+  for (let bursts = draw.between(1, 3); bursts > 0; bursts--) {
+    const mix = draw.pick(MIXES);
+    const forMs = draw.scale(30, 5_000);
+    const atMs = drawStart(forMs);
     const burst = Array.from({ length: draw.between(10, 25) }, () =>
       drawRequest(mix, atMs + draw.share() * forMs),
     );
@@ -123,20 +125,26 @@ export function drawTransactions(
       isAtomic: true,
     });
   }
+  const shopKeys = drawShopKeys(draw);
+  for (let queues = shopKeys > 0 ? 1 : 2; queues > 0; queues--) {
+    const mix = draw.pick(MIXES);
+    // The search for an order of these grows quickly with the writes of unknown outcome.
+    const length = draw.between(10, 30);
+    steps.push(...drawQueue(draw, shape, drawStart(QUEUE_MS), length, (atMs) => drawRequest(mix, atMs, 0.1)));
+  }
+  if (shopKeys > 0) {
+    const length = draw.between(10, 60);
+    const drawOne = (atMs: number) => drawOrder(draw, drawStep(draw, workload, 0, atMs), shopKeys, length);
+    steps.push(...drawQueue(draw, shape, drawStart(QUEUE_MS), length, drawOne));
+  }
   const hasRounds = shape.repair?.reapEveryMs !== undefined;
   return {
-    shape: { atomicKeys: LOCK + 1, hasTransactions: true, ...(hasRounds && { receiptMs: SHORT_RECEIPT_MS }) },
+    shape: {
+      atomicKeys: LOCK + 1,
+      hasTransactions: true,
+      ...(shopKeys > 0 && { shopKeys }),
+      ...(hasRounds && { receiptMs: SHORT_RECEIPT_MS }),
+    },
     steps: steps.map((step, id) => (step.kind === 'fault' ? step : { ...step, id })),
-  };
-}
-
-/** A pause of over half a second lets others settle the transaction before its coordinator goes on. */
-function drawInterruption(draw: Draw, { atMs, via }: Omit<PlannedTransaction, 'id'>): FaultStep {
-  return {
-    kind: 'fault',
-    atMs: atMs + draw.scale(1, 40),
-    forMs: draw.scale(200, 3_000),
-    fault: draw.pick(['crash', 'freeze'] as const),
-    pod: COORDINATOR_NAMES[via] ?? 'p',
   };
 }

@@ -2,8 +2,9 @@ import { must, unreachable } from '@circlet/shared/assert.ts';
 import type { Answer } from '../../checks/atomic/history.ts';
 import type { Command } from '../../checks/atomic/model.ts';
 import type { Part } from '../../checks/transactions/history.ts';
+import { sign } from '../../checks/transactions/orders.ts';
 import type { LockVerb, PlannedTransaction, TransactionVerb } from '../plan.ts';
-import { balanceOf, NAMES } from './keys.ts';
+import { balanceOf, NAMES, STOCK } from './keys.ts';
 
 const OVERDRAFT_MAX = 100;
 
@@ -13,7 +14,7 @@ export const READING: ReadonlySet<TransactionVerb> = new Set(['close', 'skew']);
 /** Returns the operations of a step, given what it has `read`. Its id goes into each value, which makes that unique. */
 export function partsOf(
   verb: Exclude<TransactionVerb, LockVerb>,
-  { id, atomicKeys, ttlSeconds }: PlannedTransaction,
+  { id, atomicKeys, ttlSeconds, limit }: PlannedTransaction,
   read: readonly Answer[],
 ): readonly Part[] {
   const onKeys = (...commands: Part['command'][]) =>
@@ -30,7 +31,9 @@ export function partsOf(
   const amount = 1 + ((37 * id) % 60);
   switch (verb) {
     case 'read':
-      return onKeys(undefined, undefined, undefined);
+      return atomicKeys.map((key) => ({ key, command: undefined }));
+    case 'order':
+      return atomicKeys.map((key) => ({ key, command: sign(`${id}`, key === STOCK ? limit : undefined) }));
     case 'transfer':
       return onKeys(pay(amount), pay(-amount));
     case 'spread':
