@@ -38,6 +38,16 @@ const pending: Intent = {
 const other = { ...pending, mark: 'another!' };
 const committed = { ...pending, commit: { revision, others: [{ key: keyIn('logins'), mark: other.mark }] } };
 
+const hold = { ...pending, write: { revision, counter: undefined, content: undefined }, updates: [] };
+const updateOf = (mark: string, text: string) => ({
+  mark,
+  revision,
+  tag: mark,
+  content: contentOf(text),
+  receipts: new Uint8Array(0),
+  clockMs: 0,
+});
+
 /** Backs up a cluster of one node, in which each bucket has the value "old" under its intent. */
 async function backUp(
   intents: Record<string, Intent | undefined>,
@@ -83,6 +93,29 @@ test.each([
     }
   },
 );
+
+// @rule 59
+test.each([
+  ['has committed', ['user', 'login', 'old'], true],
+  ['is pending', ['old', 'old', 'old'], false],
+])('if a group %s, an export from a backup has the values %j', async (_, values, isCommitted) => {
+  const others = [...committed.commit.others, { key: keyIn('checked'), mark: 'checked!' }];
+  const updates = [updateOf(hold.mark, 'user'), updateOf(other.mark, 'login')];
+  const holds = {
+    users: isCommitted ? { ...hold, commit: { revision, others }, updates } : hold,
+    logins: { ...hold, mark: other.mark },
+    checked: { ...hold, mark: 'checked!' },
+  };
+  const { path } = await backUp(holds, 'whole');
+  for (const [i, bucket] of Object.keys(holds).entries()) {
+    const { stdout } = await callCli(['export', bucket, '--from-backup', path]);
+    expect(JSON.parse(stdout.toString())).toMatchObject({ atomicKey: 'k', value: values[i] });
+  }
+});
+
+test('a backup with the hold of a group has the format that 0.4.0 refuses', async () => {
+  expect(await backUp({ users: pending, logins: hold }, 'whole')).toMatchObject({ format: 4 });
+});
 
 test('only a backup with an intent has the format that 0.3.0 refuses', async () => {
   expect(await backUp({ users: undefined }, 'whole')).toMatchObject({ format: 2 });

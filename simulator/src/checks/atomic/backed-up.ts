@@ -8,18 +8,26 @@ import { decodeRow, stateOf } from '@circlet/storage/core/store/row.ts';
 import { memoryDisk, restoreOnto } from '../../world/disk.ts';
 import { contentOf } from './stored.ts';
 
+/** Restores a backup, and returns the function that reads a key's value with its intent. */
+export function backedUpValues(
+  pieces: readonly Uint8Array[],
+  clusterKey: SipKey,
+): (key: FullKey) => RegisterValue {
+  const store = restoreOnto(memoryDisk('0'.repeat(32)), pieces, clusterKey).open();
+  return (key) => {
+    const found = store.get('rows', locate(key));
+    // To a restored cluster, all ballots are of another generation.
+    return valueOf(registerOf(found.kind === 'found' ? stateOf(decodeRow(found.value)) : emptyState, ''));
+  };
+}
+
 /** Restores a backup, and returns what each key holds once its intent is settled. */
 export function backedUpContents(
   pieces: readonly Uint8Array[],
   keys: readonly FullKey[],
   clusterKey: SipKey,
 ): readonly (string | undefined)[] {
-  const store = restoreOnto(memoryDisk('0'.repeat(32)), pieces, clusterKey).open();
-  const valueAt = (key: FullKey): RegisterValue => {
-    const found = store.get('rows', locate(key));
-    // To a restored cluster, all ballots are of another generation.
-    return valueOf(registerOf(found.kind === 'found' ? stateOf(decodeRow(found.value)) : emptyState, ''));
-  };
+  const valueAt = backedUpValues(pieces, clusterKey);
   return keys.map(valueAt).map((value) => {
     const { content } = resolved(value, value.intent && valueAt(value.intent.primary));
     return content && contentOf(content.body);

@@ -4,7 +4,7 @@ import { assert, must } from '@circlet/shared/assert.ts';
 import { TIMEOUT_MS_DEFAULT } from '@circlet/shared/protocol/limits.ts';
 import { epochBeyond, restoredDiskId } from '@circlet/shared/ring/founding.ts';
 import { expect, it } from 'vitest';
-import { backedUpContents } from '../../checks/atomic/backed-up.ts';
+import { backedUpContents, backedUpValues } from '../../checks/atomic/backed-up.ts';
 import { ClusterBackups, type MadeClusterBackup } from '../../world/cluster-backups.ts';
 import { memoryDisk, restoreOnto } from '../../world/disk.ts';
 import type { WorldOptions } from '../../world/world-options.ts';
@@ -18,6 +18,8 @@ class Bank extends AtomicCalls {
   readonly backups: ClusterBackups;
   failed = 0;
   slowestMs = 0;
+  /** Whether the first account pays for every transfer, so that they commit in groups. */
+  hasPopularAccount = false;
   private transfers = 0;
 
   constructor(options: Partial<WorldOptions> = {}) {
@@ -72,7 +74,10 @@ class Bank extends AtomicCalls {
     const operations = [-amount, amount].map((by, i) => {
       const action = actionOf(world, increment(by), undefined);
       assert(action.kind === 'patch', 'an increment is a patch');
-      return { key: must(ACCOUNTS[(2 * amount + i) % ACCOUNTS.length], 'an account'), action };
+      const account = this.hasPopularAccount
+        ? i * (1 + (amount % (ACCOUNTS.length - 1)))
+        : (2 * amount + i) % ACCOUNTS.length;
+      return { key: must(ACCOUNTS[account], 'an account'), action };
     });
     const request = {
       operations,
@@ -87,16 +92,8 @@ class Bank extends AtomicCalls {
   }
 }
 
-const BARRIER = ['backupHold', 'allHolds', 'backupCut'] as const;
-
-// @rule 56
-it('a smaller cluster that is restored from a slow backup has whole transfers, and can write every account', () => {
-  const bank = new Bank();
-  bank.trade(20, 0.5);
-  bank.request();
-  bank.trade(10, 0.5);
-  const backedUp = bank.balances();
-  const { pieces } = must(bank.backups.made[0], 'the backup');
+/** Restores a backup into a smaller cluster, and writes and reads every account there. */
+function restoredBalances({ pieces }: MadeClusterBackup): readonly number[] {
   const restored = new AtomicCalls({ seed: 2, storage: 3 });
   const { world } = restored;
   for (const pod of [...world.coordinators, ...world.storage]) world.crash(pod);
@@ -106,13 +103,46 @@ it('a smaller cluster that is restored from a slow backup has whole transfers, a
   }
   world.startAll();
   world.run(30_000);
-  const balances = ACCOUNTS.map((key) => {
+  return ACCOUNTS.map((key) => {
     restored.key = key;
     restored.written('p', increment(0));
     return Number(restored.read('p'));
   });
-  expect(sum(balances)).toBe(0);
-  expect(balances).toEqual(backedUp);
+}
+
+const BARRIER = ['backupHold', 'allHolds', 'backupCut'] as const;
+
+// @rule 56
+it('a smaller cluster that is restored from a slow backup has whole transfers, and can write every account', () => {
+  const bank = new Bank();
+  bank.trade(20, 0.5);
+  bank.request();
+  bank.trade(10, 0.5);
+  const backedUp = bank.balances();
+  expect(sum(backedUp)).toBe(0);
+  expect(restoredBalances(must(bank.backups.made[0], 'the backup'))).toEqual(backedUp);
+});
+
+// @rule 59
+it('backups that catch groups before and after their commits restore whole transfers', () => {
+  const bank = new Bank();
+  bank.hasPopularAccount = true;
+  const caught = new Set<string>();
+  for (let i = 0; i < 12 && caught.size < 2; i++) {
+    bank.trade(5 + i, 0.25);
+    bank.request();
+    bank.trade(10, 0.25);
+    const backedUp = bank.balances();
+    expect(sum(backedUp)).toBe(0);
+    const backup = must(bank.backups.made[i], 'the backup');
+    const { intent } = backedUpValues(backup.pieces, bank.world.clusterKey)(must(ACCOUNTS[0], 'an account'));
+    const phase = intent?.commit === undefined ? 'held' : 'committed';
+    if (intent?.updates === undefined || caught.has(phase)) continue;
+    caught.add(phase);
+    expect(restoredBalances(backup)).toEqual(backedUp);
+  }
+  expect([...caught].toSorted()).toEqual(['committed', 'held']);
+  expect(bank.failed).toBe(0);
 });
 
 it.each([5, 30])(
