@@ -69,4 +69,12 @@ export const EARLY_DOT_MUTANTS: readonly Mutant[] = [
     to: 'false',
     killedBy: byAtomicTest("the vote of a restarted lead does not count for its earlier boot's state"),
   },
+  {
+    name: 'early-state-replaces-slow-lead',
+    breaks: 'rule 57: a write fails if the syncs take over a quarter of its timeout',
+    file: 'coordinator/src/core/atomic/consensus.ts',
+    from: 'if (votes.awaitsMerge)',
+    to: 'if (votes.awaitsLead)',
+    killedBy: byAtomicTest('a write succeeds although the syncs take most of its timeout'),
+  },
 ];

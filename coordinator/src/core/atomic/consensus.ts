@@ -195,7 +195,8 @@ export class ConsensusOperation implements Operation {
       this.retry(env);
     } else if (votes !== undefined) {
       votes.recordTimeouts(env);
-      if (votes.awaitsLead) {
+      // A lead that is slow only to sync stays, like any slow voter. Another would need the same majority, and a claim too.
+      if (votes.awaitsMerge) {
         this.replaceLead(env, votes.lead);
         return;
       }

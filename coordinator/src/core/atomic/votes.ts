@@ -78,6 +78,11 @@ export class Votes {
     return this.requests.some(({ node, voter }) => node === this.lead && voter.status === 'open');
   }
 
+  /** Whether another node's vote waits for the lead to merge that node's state. */
+  get awaitsMerge(): boolean {
+    return this.requests.some(({ node, voter }) => node !== voter.node && voter.status === 'open');
+  }
+
   /**
    * The lead's reply is its own vote: it committed the state with its ballot on top. If the state has come ahead of the lead's
    * sync, that vote is still to come, as the reply to the request `unsynced` (rule 57).

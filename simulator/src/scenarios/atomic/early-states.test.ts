@@ -42,6 +42,13 @@ it('an atomic write waits for one sync, and its lead sends the state once', () =
 });
 
 // @rule 57
+it('a write succeeds although the syncs take most of its timeout', () => {
+  const { key, world } = cluster();
+  key.written('p', put(1), { timeoutMs: 1.5 * SYNC_MS });
+  expect(world.logCount('atomic_lead_replaced')).toBe(0);
+});
+
+// @rule 57
 it("a lead's vote does not count until its sync has ended", () => {
   const { key, world, untilStateIsSent } = cluster();
   world.tap({ to: key.C, kind: ['vote', 'propose'] }, 'drop');
@@ -80,6 +87,9 @@ it('a write whose early state is lost is applied once, without a timeout', () =>
 // @rule 57
 it("the vote of a restarted lead does not count for its earlier boot's state", () => {
   const { key, world, story } = cluster();
+  // Without a late ack from the earlier boot, the coordinator would not count the lead among the voters at all.
+  const ack = world.tap({ from: key.A, to: 'p', kind: 'heartbeatAck', times: 1 }, 'hold');
+  world.until(() => ack.seen > 0, 2_000);
   const proposals = world.tap({ to: key.A, kind: 'propose', times: 1 }, 'watch');
   const lost = world.tap({ kind: 'earlyState', times: 1 }, 'hold');
   world.tap({ to: key.C, kind: ['vote', 'propose'] }, 'drop');
@@ -97,8 +107,7 @@ it("the vote of a restarted lead does not count for its earlier boot's state", (
   proposals.replay();
   world.thaw('p');
   expect(world.until(() => votes.seen > 0, 1_000)).toBeDefined();
-  lost.release();
-  votes.release();
+  for (const held of [ack, lost, votes]) held.release();
   expect(nameOf(key.result(write))).not.toBe('written');
 });
 
