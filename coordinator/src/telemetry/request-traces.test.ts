@@ -214,4 +214,18 @@ describe('a transaction', () => {
     expect(span.links).toEqual([{ traceId: parent.traceId, spanId: parent.spanId }]);
     expect(span.events).toMatchObject([{ name: 'attempt blocked', atMs: 103 }]);
   });
+
+  it("has the size of its group, and links to the group's leader if that is another and is sampled", () => {
+    const member = (leaderOf: (own: string) => string) => {
+      const span = begin('POST', SpanKind.SERVER, { traceId: 'e'.repeat(32) }, {});
+      const group = { size: 3, trace: leaderOf(traceOf(span)) };
+      addAttempts(span, [{ outcome: 'committed', afterMs: 1, tookMs: 2, blocked: [], group }], 100);
+      return span;
+    };
+    const follower = member(() => traceOf(parent));
+    expect(follower.attributes['circlet.transaction.group.size']).toBe(3);
+    expect(follower.links).toEqual([{ traceId: parent.traceId, spanId: parent.spanId }]);
+    expect(member((own) => own).links).toBeUndefined();
+    expect(member(() => '').links).toBeUndefined();
+  });
 });

@@ -46,3 +46,41 @@ it('a reservation ends when its transaction gives up', () => {
   queues.leave(large);
   expect(late.isRunning).toBe(true);
 });
+
+// @rule 59
+it('a leader borrows the free keys of its followers and of theirs, until it returns them', () => {
+  const queues = new KeyQueues();
+  const leader = queues.join(keys('a'), 'leader');
+  const followers = ['ab', 'ac'].map((names) => queues.join(keys(names), names));
+  queues.join(keys('ad'));
+  queues.borrow(leader);
+  const late = queues.join(keys('be'), 'be');
+  queues.borrow(leader);
+  expect(leader.borrowed).toEqual(['b', 'c', 'e']);
+  expect(queues.followersOf(leader)).toEqual([...followers, late]);
+  queues.returnBorrowed(leader);
+  expect(late.isRunning).toBe(true);
+});
+
+// @rule 59
+it('a group has no more keys than a transaction, and takes the earliest followers', () => {
+  const queues = new KeyQueues();
+  const leader = queues.join(keys('a'), 'leader');
+  const waiting = Array.from({ length: 70 }, (_, i) => queues.join([...keys('a'), Buffer.from(`${i}`)], i));
+  queues.borrow(leader);
+  expect(queues.followersOf(leader)).toEqual(waiting.slice(0, 63));
+});
+
+// @rule 59
+it('a leader borrows no key that a waiting transaction has reserved', () => {
+  const queues = new KeyQueues();
+  const first = queues.join(keys('a'));
+  const large = queues.join(keys('ab'));
+  const leader = queues.join(keys('b'), 'leader');
+  queues.leave(first);
+  queues.join(keys('ba'), 'follower');
+  queues.borrow(leader);
+  expect(leader.borrowed).toEqual([]);
+  queues.leave(leader);
+  expect(large.isRunning).toBe(true);
+});
