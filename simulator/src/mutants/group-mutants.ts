@@ -101,4 +101,22 @@ export const GROUP_MUTANTS: readonly Mutant[] = [
     to: "unableToFollow('groups').length < 0",
     killedBy: scenario('is not formed while r runs 0.4.0'),
   },
+  {
+    name: 'hurried-leader-scatters-group',
+    breaks: 'rule 59: a leader with little time left makes its followers run alone',
+    file: GROUP,
+    from: 'else if (forMs <= spareMs) runAlone(',
+    to: 'else runAlone(',
+    killedBy: scenario('gives a slow key another chance if its leader could not wait for long'),
+  },
+  {
+    name: 'late-leader-leaves-its-commit',
+    breaks: 'rule 59: a refused leader whose time ends passes the keys on before the commit has ended',
+    file: GROUP,
+    from: 'yield* this.env.scheduler.until(deadlineMs, this.untilDecided(), late);',
+    to: "if ((yield* caught(this.env.scheduler.until(deadlineMs, this.untilDecided(), late))) instanceof Failed) return 'aborted';",
+    killedBy: scenario(
+      'keeps its keys until its commit ends, although its refused leader has run out of time',
+    ),
+  },
 ];

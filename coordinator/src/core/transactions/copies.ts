@@ -62,6 +62,10 @@ export class Copies {
     });
   }
 
+  has(key: FullKey): boolean {
+    return this.copies.has(latin1(key));
+  }
+
   /** Returns what the members so far have left, or undefined if the group does not hold the key. */
   valueAt(key: FullKey): RegisterValue | undefined {
     return this.copies.get(latin1(key))?.value;
@@ -125,7 +129,7 @@ export class Copies {
   private nextMark(): string {
     const { id } = this;
     const step = ++this.steps;
-    const head = [0, 1].map((i) => id.charCodeAt(i) ^ ((step >> (8 * i)) & 0xff));
-    return String.fromCharCode(...head) + id.slice(2);
+    const head = [0, 1, 2].map((i) => id.charCodeAt(i) ^ ((step >> (8 * i)) & 0xff));
+    return String.fromCharCode(...head) + id.slice(head.length);
   }
 }

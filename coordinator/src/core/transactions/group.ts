@@ -75,9 +75,10 @@ export class Group {
     const copies = yield* caught(this.hold());
     if (copies === 'blocked') return 'blocked';
     if (copies instanceof Failed || !(yield* this.runMembers(copies))) {
+      // A leader that is out of time fails by itself, and the next one leads its followers.
+      if (copies instanceof Failed && this.env.cycle.nowMs >= lastStartOf(this.leader.scope)) throw copies;
       // Alone, each gets its own result. A delete needs no free space, for example, and a hold does.
-      for (const each of [this.place, ...this.env.queues.followersOf(this.place)]) each.member = undefined;
-      if (this.env.cycle.nowMs >= lastStartOf(this.leader.scope)) unlessFailed(copies);
+      runAlone([this.place, ...this.env.queues.followersOf(this.place)]);
       return 'blocked';
     }
     this.commit(copies);
@@ -103,8 +104,9 @@ export class Group {
 
     const { nowMs } = env.cycle;
     const forMs = Math.max(FOLLOWERS_KEY.ms, FOLLOWERS_KEY.primaries * (nowMs - beganMs));
-    const deadlineMs = Math.min(lastStartOf(scope), nowMs + forMs);
-    const ofFollowers: Scope = { ...scope, origin: 'internal', deadlineMs };
+    // The leader keeps half of its time for the commit.
+    const spareMs = (scope.deadlineMs - nowMs) / 2;
+    const ofFollowers: Scope = { ...scope, origin: 'internal', deadlineMs: nowMs + Math.min(forMs, spareMs) };
     const others = [...this.keys.keys()].filter((i) => i !== primary);
     const rest = yield* env.scheduler.all(
       others.map((i) => attempt.prepare(i, this.isLeaders(i) ? scope : ofFollowers)),
@@ -116,8 +118,8 @@ export class Group {
       if (verdict === 'prepared') copies.add(key, unlessFailed(held));
       else if (verdict === 'blocked') continue;
       else if (this.isLeaders(i)) throw held instanceof Failed ? held : new FailedAt(NO_ROOM, i);
-      // Otherwise every later group would wait for this key too.
-      else for (const each of env.queues.waitingFor(key)) each.member = undefined;
+      // Every later group would wait for this key too, unless only this leader's haste is to blame.
+      else if (forMs <= spareMs) runAlone(env.queues.waitingFor(key));
     }
     return this.obstacles.length > 0 ? 'blocked' : copies;
   }
@@ -130,11 +132,11 @@ export class Group {
     if (!(yield* this.run(this.leader, copies, bytesMax))) return false;
     for (const place of queues.followersOf(this.place)) {
       const { member } = place;
-      if (member?.request.operations.every(({ key }) => copies.valueAt(key) !== undefined) !== true) continue;
+      if (member === undefined || !member.request.operations.every(({ key }) => copies.has(key))) continue;
       if (bytesMax - copies.bytes < SMALL_BYTES_MAX) break;
       // A large member would leave room for few others, and the holds of their keys would be wasted again and again.
       if (yield* this.run(member, copies, SMALL_BYTES_MAX)) queues.takeAlong(place);
-      else place.member = undefined;
+      else runAlone([place]);
     }
     return true;
   }
@@ -179,13 +181,14 @@ export class Group {
     result: TransactionResult,
     { deadlineMs }: Scope,
   ): Flow<TransactionResult | 'aborted'> {
-    const late = (): Failed => new Failed(this.timeout);
-    const waited = yield* caught(this.env.scheduler.until(deadlineMs, this.untilDecided(), late));
-    const decision = waited instanceof Failed ? waited : must(this.decision, 'the commit has ended');
+    // Whatever becomes of the commit, a member that writes nothing has had no effect.
+    const writes = result.kind === 'committed' && result.revision !== undefined;
+    const late = (): Failed => new Failed(writes ? this.timeout : contended('none'));
+    yield* this.env.scheduler.until(deadlineMs, this.untilDecided(), late);
+    const decision = must(this.decision, 'the commit has ended');
     if (typeof decision === 'string') return 'aborted';
     if (!(decision instanceof Failed) && decision.kind === 'committed') return result;
-    // Whatever became of the commit, a member that writes nothing has had no effect.
-    if (result.kind === 'failed' || result.revision === undefined) return 'aborted';
+    if (!writes) return 'aborted';
     throw new Failed(decision instanceof Failed ? decision.failure : this.timeout);
   }
 
@@ -206,6 +209,10 @@ export class Group {
   private keyAt(index: number): FullKey {
     return must(this.keys[index], 'a key of the group');
   }
+}
+
+function runAlone(places: Iterable<Place<Member>>): void {
+  for (const place of places) place.member = undefined;
 }
 
 /** The key has no room for a hold or for the group's receipt. */

@@ -1,6 +1,7 @@
 // Transactions that wait for one key in one coordinator commit as a group. In these scenarios a first one takes the key alone,
 // and those that are sent with it form the group behind it.
 
+import { contended } from '@circlet/coordinator/core/client.ts';
 import type { Message } from '@circlet/shared/protocol/message.ts';
 import { describe, expect, it } from 'vitest';
 import { increment, put } from '../atomic/atomic-story.ts';
@@ -150,6 +151,45 @@ describe('a group of transactions', () => {
     expect(tx.result(hurried)).toMatchObject({ failure: { code: 'timeout', outcome: 'unknown' } });
     expect(world.nowMs - sentMs).toBeLessThan(310);
     expect(outcomeOf(tx.result(patient))).toBe('committed');
+  });
+
+  it.each([250, 320])('keeps its followers together if its leader has used %s of its 300 ms', (usedMs) => {
+    const { tx, world, ofGroup, first } = shop();
+    const holds = world.tap(ofGroup('prepare'), 'watch');
+    first();
+    tx.send('p', order('a'), { timeoutMs: 300 });
+    const calls = ['b', 'c', 'd'].map((name) => tx.send('p', order(name)));
+    const sentMs = world.nowMs;
+    tx.reach(holds);
+    const votes = world.tap({ from: 'p', kind: 'vote' }, 'hold');
+    world.run(sentMs + usedMs - world.nowMs);
+    votes.release();
+    const alone = world.tap(tx.step('p', 'commit', 'c'), 'watch');
+    expect(calls.map((call) => outcomeOf(tx.result(call)))).toEqual(['committed', 'committed', 'committed']);
+    expect(alone.seen).toBe(0);
+  });
+
+  it('gives a slow key another chance if its leader could not wait for long', () => {
+    const { tx, world, commits, first } = shop();
+    const slow = world.tap(tx.step('p', 'prepare', 'b'), 'drop');
+    first();
+    const hurried = tx.send('p', { stock: increment(-1) }, { timeoutMs: 300 });
+    const calls = [1, 2].map(() => tx.send('p', { b: increment(), stock: increment(-1) }));
+    tx.reach(commits);
+    slow.stop();
+    for (const call of [hurried, ...calls]) committed(tx.result(call));
+    expect(commits.seen).toBe(2);
+  });
+
+  it('keeps its keys until its commit ends, although its refused leader has run out of time', () => {
+    const { tx, world, ofGroup, first } = shop();
+    world.tap(ofGroup('commit'), { delayMs: 400 });
+    first();
+    const hurried = tx.send('p', order('a', 1_000), { timeoutMs: 300 });
+    tx.send('p', order('b'));
+    expect(tx.result(hurried)).toMatchObject({ failure: contended('none') });
+    expect(tx.committed('p', order('c')).counters[1]).toBe(98);
+    expect(world.logCount('transaction_conflict')).toBe(0);
   });
 
   it.each(['silent', 'blocked'])('goes on without a member whose key is %s', (state) => {
