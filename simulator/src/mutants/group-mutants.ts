@@ -102,12 +102,12 @@ export const GROUP_MUTANTS: readonly Mutant[] = [
     killedBy: scenario('is not formed while r runs 0.4.0'),
   },
   {
-    name: 'hurried-leader-scatters-group',
-    breaks: 'rule 59: a leader with little time left makes its followers run alone',
+    name: 'one-pause-scatters-group',
+    breaks: 'rule 59: after one pause of the nodes, all followers run alone',
     file: GROUP,
-    from: 'else if (forMs <= spareMs) runAlone(',
-    to: 'else runAlone(',
-    killedBy: scenario('gives a slow key another chance if its leader could not wait for long'),
+    from: '++entry.misses > 1',
+    to: '++entry.misses > 0',
+    killedBy: scenario('forms again after a pause in which the keys of all followers were silent'),
   },
   {
     name: 'late-leader-leaves-its-commit',

@@ -121,6 +121,10 @@ export class Copies {
     return true;
   }
 
+  undoMember(): void {
+    this.drafts.clear();
+  }
+
   get updates(): readonly Update[] {
     return [...this.copies.values()].flatMap(({ update }) => update ?? []);
   }

@@ -19,7 +19,7 @@ export interface Member {
 
 /** A member's part in a group. */
 export interface Share {
-  /** What its keys held in its turn. */
+  /** What its keys had when the group ran it. */
   readonly values: readonly RegisterValue[];
   /** Waits for the group's commit. After `aborted` the member has had no effect, and can try again. */
   result(): Flow<TransactionResult | 'aborted'>;

@@ -1,4 +1,4 @@
-import { must } from '@circlet/shared/assert.ts';
+import { assert, must } from '@circlet/shared/assert.ts';
 import { equalBytes, fromLatin1 } from '@circlet/shared/codec/bytes.ts';
 import { SMALL_BYTES_MAX } from '@circlet/shared/protocol/limits.ts';
 import type { Turn } from '@circlet/shared/protocol/coordinator-node/transaction-step.ts';
@@ -13,7 +13,7 @@ import { Attempt, type AttemptOptions, type AttemptResult, type Obstacle } from 
 import { primaryOf, type TransactionResult } from './contract.ts';
 import { Copies } from './copies.ts';
 import type { Member, TransactionEnv } from './env.ts';
-import type { Place } from './key-queues.ts';
+import type { QueueEntry } from './key-queues.ts';
 import { FailedAt } from './results.ts';
 
 /** All updates are stored in the primary, and go to each of its replicas. */
@@ -32,7 +32,7 @@ const FOLLOWERS_KEY = { ms: 250, primaries: 8 };
 export class Group {
   private readonly env: TransactionEnv;
   private readonly leader: Member;
-  private readonly place: Place<Member>;
+  private readonly entry: QueueEntry<Member>;
   private readonly options: AttemptOptions;
   /** The leader's come first, in its order. */
   private readonly keys: readonly FullKey[];
@@ -45,14 +45,14 @@ export class Group {
   private readonly waiting: (() => void)[] = [];
   private decision: AttemptResult | Failed | undefined;
 
-  /** The place has the keys of its followers too. `options` are those of the leader's own attempt. */
-  constructor(env: TransactionEnv, leader: Member, place: Place<Member>, options: AttemptOptions) {
+  /** The entry has the keys of its followers too. `options` are those of the leader's own attempt. */
+  constructor(env: TransactionEnv, leader: Member, entry: QueueEntry<Member>, options: AttemptOptions) {
     this.env = env;
     this.leader = leader;
-    this.place = place;
+    this.entry = entry;
     this.options = options;
     const own = options.operations.map(({ key }) => key);
-    this.keys = [...own, ...place.borrowed.map((name) => fromLatin1(name))];
+    this.keys = [...own, ...entry.borrowed.map((name) => fromLatin1(name))];
     // With the busiest key first, a group that another coordinator blocks has held nothing.
     const lengths = own.map((key) => env.queues.lengthOf(key));
     this.primary = lengths.indexOf(Math.max(...lengths));
@@ -70,15 +70,16 @@ export class Group {
     return this.attempt.obstacles.filter(({ operation }) => this.isLeaders(operation));
   }
 
-  /** Returns the leader's result. */
+  /** Returns the leader's result. That is also `blocked` if the leader must make its next attempt alone. */
   *decide(): Flow<AttemptResult> {
     const copies = yield* caught(this.hold());
     if (copies === 'blocked') return 'blocked';
     if (copies instanceof Failed || !(yield* this.runMembers(copies))) {
       // A leader that is out of time fails by itself, and the next one leads its followers.
       if (copies instanceof Failed && this.env.cycle.nowMs >= lastStartOf(this.leader.scope)) throw copies;
-      // Alone, each gets its own result. A delete needs no free space, for example, and a hold does.
-      runAlone([this.place, ...this.env.queues.followersOf(this.place)]);
+      // Alone, the leader gets its own result. A delete needs no free space, for example, and a hold does.
+      recordMiss(this.env.queues.followersOf(this.entry));
+      runAlone(this.entry);
       return 'blocked';
     }
     this.commit(copies);
@@ -93,7 +94,7 @@ export class Group {
     yield* this.attempt.cleanUp(turn, (key) => (equalBytes(key, primary) ? onSending?.() : undefined));
   }
 
-  /** Holds the leader's keys, or fails. Any other key that is blocked or silent costs only its members their place. */
+  /** Holds the leader's keys, or fails. If any other key is blocked or silent, the group goes on without those that need it. */
   private *hold(): Flow<Copies | 'blocked'> {
     const { attempt, primary, env } = this;
     const { scope } = this.leader;
@@ -112,32 +113,34 @@ export class Group {
       others.map((i) => attempt.prepare(i, this.isLeaders(i) ? scope : ofFollowers)),
     );
     const copies = new Copies(attempt.id);
-    for (const [i, held] of rest.toSpliced(primary, 0, first).entries()) {
+    const missed = new Set<QueueEntry<Member>>();
+    for (const [i, prepare] of rest.toSpliced(primary, 0, first).entries()) {
       const key = this.keyAt(i);
-      const verdict = held instanceof Failed ? 'failed' : held.reply.verdict;
-      if (verdict === 'prepared') copies.add(key, unlessFailed(held));
+      const verdict = prepare instanceof Failed ? 'failed' : prepare.reply.verdict;
+      if (verdict === 'prepared') copies.add(key, unlessFailed(prepare));
       else if (verdict === 'blocked') continue;
-      else if (this.isLeaders(i)) throw held instanceof Failed ? held : new FailedAt(NO_ROOM, i);
-      // Every later group would wait for this key too, unless only this leader's haste is to blame.
-      else if (forMs <= spareMs) runAlone(env.queues.waitingFor(key));
+      else if (this.isLeaders(i)) throw prepare instanceof Failed ? prepare : new FailedAt(NO_ROOM, i);
+      else for (const follower of env.queues.waitingFor(key)) missed.add(follower);
     }
+    recordMiss(missed);
     return this.obstacles.length > 0 ? 'blocked' : copies;
   }
 
   /** Runs the leader, and then all that wait only for keys that are held. Returns false if even the leader finds no room. */
   private *runMembers(copies: Copies): Flow<boolean> {
     const { queues } = this.env;
-    const held = must(this.attempt.values[this.primary], 'the primary is held');
-    const bytesMax = Math.min(GROUP_BYTES_MAX, roomForUpdates(held, this.keys));
+    const atPrimary = must(this.attempt.values[this.primary], 'the primary is held');
+    const bytesMax = Math.min(GROUP_BYTES_MAX, roomForUpdates(atPrimary, this.keys));
     if (!(yield* this.run(this.leader, copies, bytesMax))) return false;
-    for (const place of queues.followersOf(this.place)) {
-      const { member } = place;
+    for (const entry of queues.followersOf(this.entry)) {
+      const { member } = entry;
       if (member === undefined || !member.request.operations.every(({ key }) => copies.has(key))) continue;
       if (bytesMax - copies.bytes < SMALL_BYTES_MAX) break;
       // A large member would leave room for few others, and the holds of their keys would be wasted again and again.
-      if (yield* this.run(member, copies, SMALL_BYTES_MAX)) queues.takeAlong(place);
-      else runAlone([place]);
+      if (yield* this.run(member, copies, SMALL_BYTES_MAX)) queues.takeAlong(entry);
+      else runAlone(entry);
     }
+    assert(copies.bytes <= bytesMax, "the updates fit into the primary's sibling");
     return true;
   }
 
@@ -150,8 +153,12 @@ export class Group {
     const attempt = new Attempt(this.env, options, copies);
     const result = yield* caught(attempt.decide());
     const { key } = must(operations[primary], 'a transaction has a key');
-    const isDecided = typeof result !== 'string' && !(result instanceof Failed);
-    if (!copies.endMember(key, isDecided ? roomBytes : -Infinity) || !isDecided) return false;
+    if (typeof result === 'string' || result instanceof Failed) {
+      copies.undoMember();
+      return false;
+    }
+    if (!copies.endMember(key, roomBytes)) return false;
+    assert(member.share === undefined, 'a transaction is a member of one group at a time');
     this.members.push(member);
     member.share = {
       values: attempt.values,
@@ -163,6 +170,7 @@ export class Group {
 
   /** The commit runs by itself, with the time of the member that has most, because the leader may have least. */
   private commit({ updates }: Copies): void {
+    assert(this.members[0] === this.leader, 'a group commits only with its leader');
     const deadlineMs = Math.max(...this.members.map(({ scope }) => scope.deadlineMs));
     this.env.scheduler.start(
       this.attempt.commit({ ...this.leader.scope, deadlineMs }, updates),
@@ -211,8 +219,16 @@ export class Group {
   }
 }
 
-function runAlone(places: Iterable<Place<Member>>): void {
-  for (const place of places) place.member = undefined;
+function runAlone(entry: QueueEntry<Member>): void {
+  entry.member = undefined;
+}
+
+/**
+ * A follower whose key is silent must run alone, or every later group would wait for that key too. It gets a second chance,
+ * because one pause of the nodes silences the keys of all followers.
+ */
+function recordMiss(followers: Iterable<QueueEntry<Member>>): void {
+  for (const entry of followers) if (++entry.misses > 1) runAlone(entry);
 }
 
 /** The key has no room for a hold or for the group's receipt. */

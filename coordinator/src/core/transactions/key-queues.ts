@@ -3,8 +3,8 @@ import { latin1 } from '@circlet/shared/codec/bytes.ts';
 import type { FullKey } from '@circlet/shared/ring/key.ts';
 import { TRANSACTION_KEYS_MAX } from '@circlet/shared/transaction/limits.ts';
 
-/** A transaction's place in the queues of all its keys. */
-export interface Place<Member> {
+/** A transaction's entry in the queues of all its keys. */
+export interface QueueEntry<Member> {
   /** Counts up in the order of arrival. */
   readonly number: number;
   /** The keys that it has not left, as binary strings. */
@@ -13,16 +13,21 @@ export interface Place<Member> {
   borrowed: string[];
   /** Undefined if the transaction must run alone. */
   member: Member | undefined;
+  /** How many groups have failed to hold its keys. */
+  misses: number;
   isRunning: boolean;
   /** Ends its wait, because it has its keys or a group has taken it along. */
   onStart?: () => void;
 }
 
 interface KeyQueue<Member> {
-  running: Place<Member> | undefined;
+  running: QueueEntry<Member> | undefined;
   /** In order of arrival. */
-  readonly waiting: Set<Place<Member>>;
+  readonly waiting: Set<QueueEntry<Member>>;
 }
+
+/** A key is busy if so many wait for it, and at least this share of those that wait for the busiest key of its group. */
+const BUSY = { waiting: 3, share: 1 / 4 };
 
 /**
  * Lets one of a coordinator's transactions at a time use a key (rule 54). A transaction gets all its keys at once, so no two
@@ -45,36 +50,36 @@ export class KeyQueues<Member> {
     return queue === undefined ? 0 : queue.waiting.size + Number(queue.running !== undefined);
   }
 
-  waitingFor(key: FullKey): Iterable<Place<Member>> {
+  waitingFor(key: FullKey): Iterable<QueueEntry<Member>> {
     return this.queues.get(latin1(key))?.waiting ?? [];
   }
 
-  /** The place is running at once if it can. */
-  join(keys: readonly FullKey[], member?: Member): Place<Member> {
+  /** The entry is running at once if it can. */
+  join(keys: readonly FullKey[], member?: Member): QueueEntry<Member> {
     const names = new Set(keys.map((key) => latin1(key)));
-    const place = { number: ++this.lastNumber, names, borrowed: [], member, isRunning: false };
+    const entry = { number: ++this.lastNumber, names, borrowed: [], member, misses: 0, isRunning: false };
     for (const name of names) {
       const queue = this.queues.get(name) ?? { running: undefined, waiting: new Set() };
-      queue.waiting.add(place);
+      queue.waiting.add(entry);
       this.queues.set(name, queue);
     }
-    if (this.mayStart(place)) this.start(place);
-    return place;
+    if (this.mayStart(entry)) this.start(entry);
+    return entry;
   }
 
-  /** Leaves one key, or by default all. Does nothing for a key that the place has left before. */
-  leave(place: Place<Member>, key?: FullKey): void {
-    this.leaveNames(place, key === undefined ? [...place.names] : [latin1(key)]);
+  /** Leaves one key, or by default all. Does nothing for a key that the entry has left before. */
+  leave(entry: QueueEntry<Member>, key?: FullKey): void {
+    this.leaveNames(entry, key === undefined ? [...entry.names] : [latin1(key)]);
   }
 
   /** Borrows keys for as many followers as a group has room for. Those that arrived first go first. */
-  borrow(leader: Place<Member>): void {
+  borrow(leader: QueueEntry<Member>): void {
     if (leader.member === undefined) return;
     // The set grows during the loop, so the followers of followers count too.
     for (const held of leader.names)
-      for (const place of this.queueOf(held).waiting) {
-        if (place.member === undefined || !this.mayStart(place, leader)) continue;
-        const names = [...place.names].filter((name) => !leader.names.has(name));
+      for (const entry of this.queueOf(held).waiting) {
+        if (entry.member === undefined || !this.mayStart(entry, leader)) continue;
+        const names = [...entry.names].filter((name) => !leader.names.has(name));
         if (leader.names.size + names.length > TRANSACTION_KEYS_MAX) return;
         for (const name of names) {
           leader.names.add(name);
@@ -84,7 +89,7 @@ export class KeyQueues<Member> {
       }
   }
 
-  returnBorrowed(leader: Place<Member>): void {
+  returnBorrowed(leader: QueueEntry<Member>): void {
     this.leaveNames(leader, leader.borrowed.splice(0));
   }
 
@@ -92,16 +97,16 @@ export class KeyQueues<Member> {
    * For a leader that waits for another coordinator: returns the borrowed keys, except those that are about as busy as its own.
    * Small groups would form on these, and block the other coordinators' groups.
    */
-  returnQuiet(leader: Place<Member>): void {
+  returnQuiet(leader: QueueEntry<Member>): void {
     const lengthAt = (name: string): number => this.queues.get(name)?.waiting.size ?? 0;
-    const busy = Math.max(3, ...Array.from(leader.names, (name) => lengthAt(name) / 4));
+    const busy = Math.max(BUSY.waiting, ...Array.from(leader.names, (name) => BUSY.share * lengthAt(name)));
     const quiet = leader.borrowed.filter((name) => lengthAt(name) < busy);
     leader.borrowed = leader.borrowed.filter((name) => !quiet.includes(name));
     this.leaveNames(leader, quiet);
   }
 
-  /** Returns the places that can be members of a group and wait only for this one, in order of arrival. */
-  followersOf(leader: Place<Member>): readonly Place<Member>[] {
+  /** Returns the entries that can be members of a group and wait only for this one, in order of arrival. */
+  followersOf(leader: QueueEntry<Member>): readonly QueueEntry<Member>[] {
     const waiting = new Set([...leader.names].flatMap((name) => [...this.queueOf(name).waiting]));
     return [...waiting]
       .filter(
@@ -111,17 +116,17 @@ export class KeyQueues<Member> {
   }
 
   /** Ends the wait of a follower that a group has run. */
-  takeAlong(follower: Place<Member>): void {
+  takeAlong(follower: QueueEntry<Member>): void {
     this.leave(follower);
     follower.onStart?.();
   }
 
-  private leaveNames(place: Place<Member>, all: readonly string[]): void {
-    const names = all.filter((name) => place.names.delete(name));
+  private leaveNames(entry: QueueEntry<Member>, all: readonly string[]): void {
+    const names = all.filter((name) => entry.names.delete(name));
     for (const name of names) {
       const queue = this.queueOf(name);
-      if (queue.running === place) queue.running = undefined;
-      else queue.waiting.delete(place);
+      if (queue.running === entry) queue.running = undefined;
+      else queue.waiting.delete(entry);
     }
     // The oldest goes first, because it borrows what the others would need to start.
     const firstAt = (name: string): number => this.queueOf(name).waiting.values().next().value?.number ?? 0;
@@ -132,39 +137,39 @@ export class KeyQueues<Member> {
     const { running, waiting } = this.queueOf(name);
     if (running !== undefined) return;
     if (waiting.size === 0) this.queues.delete(name);
-    for (const place of waiting) if (this.mayStart(place)) return this.start(place);
+    for (const entry of waiting) if (this.mayStart(entry)) return this.start(entry);
   }
 
   /** The keys of `leader` count as free. */
-  private mayStart(place: Place<Member>, leader?: Place<Member>): boolean {
-    return [...place.names].every((name) => {
+  private mayStart(entry: QueueEntry<Member>, leader?: QueueEntry<Member>): boolean {
+    return [...entry.names].every((name) => {
       const { running, waiting } = this.queueOf(name);
       if (running !== undefined) return running === leader;
-      const [first = place] = waiting;
-      return first === place || !this.hasReserved(first);
+      const [first = entry] = waiting;
+      return first === entry || !this.hasReserved(first);
     });
   }
 
-  private hasReserved(place: Place<Member>): boolean {
-    return [...place.names].every((name) => {
+  private hasReserved(entry: QueueEntry<Member>): boolean {
+    return [...entry.names].every((name) => {
       const { running, waiting } = this.queueOf(name);
       const [first] = waiting;
-      return first === place && (running?.number ?? Infinity) > place.number;
+      return first === entry && (running?.number ?? Infinity) > entry.number;
     });
   }
 
-  private start(place: Place<Member>): void {
-    for (const name of place.names) {
+  private start(entry: QueueEntry<Member>): void {
+    for (const name of entry.names) {
       const queue = this.queueOf(name);
-      queue.waiting.delete(place);
-      queue.running = place;
+      queue.waiting.delete(entry);
+      queue.running = entry;
     }
-    place.isRunning = true;
-    this.borrow(place);
-    place.onStart?.();
+    entry.isRunning = true;
+    this.borrow(entry);
+    entry.onStart?.();
   }
 
   private queueOf(name: string): KeyQueue<Member> {
-    return must(this.queues.get(name), 'a place is in the queues of its keys');
+    return must(this.queues.get(name), 'an entry is in the queues of its keys');
   }
 }

@@ -21,7 +21,7 @@ import {
 } from './contract.ts';
 import type { Member, Share, TransactionEnv } from './env.ts';
 import { Group } from './group.ts';
-import type { Place } from './key-queues.ts';
+import type { QueueEntry } from './key-queues.ts';
 import { FailedAt } from './results.ts';
 
 /** For how long others leave a first attempt's intents alone, and so how long a dead coordinator holds up its keys. */
@@ -40,7 +40,7 @@ export class Transaction implements Member {
   private readonly env: TransactionEnv;
   private readonly ticket: Ticket;
   private readonly keys: readonly FullKey[];
-  private place: Place<Member> | undefined;
+  private entry: QueueEntry<Member> | undefined;
   /** Its own attempt, or the group that it leads, that has produced the result. */
   private last: Attempt | Group | undefined;
 
@@ -60,9 +60,10 @@ export class Transaction implements Member {
 
   *decide(): Flow<TransactionResult> {
     const { operations, identity } = this.request;
-    yield* this.waitForTurn();
+    yield* this.waitForDispatch();
     for (;;) {
       yield* this.waitForKeys();
+      // The wait ends either with the keys, or with a share in the group that another transaction leads.
       if (this.share === undefined) break;
       const beganMs = this.env.cycle.nowMs;
       const result = yield* caught(this.share.result());
@@ -77,7 +78,7 @@ export class Transaction implements Member {
 
   /**
    * Runs after the response, and passes each key on to the next transaction once its apply is sent. The next prepare follows
-   * that to the same lead. If it overtakes it, it is only blocked.
+   * the apply to the same lead. A prepare that arrives first finds the intent, and is blocked like any other.
    */
   *cleanUp(): Flow<void> {
     if (this.last !== undefined) yield* this.last.cleanUp(undefined, (key?: FullKey) => this.leave(key));
@@ -89,10 +90,10 @@ export class Transaction implements Member {
    * a key settles the intent that it finds there, as that of another coordinator would.
    */
   leaveKeysIfStalled(): void {
-    if (this.place?.isRunning === true && this.stalledKeys.length > 0) this.leave();
+    if (this.entry?.isRunning === true && this.stalledKeys.length > 0) this.leave();
   }
 
-  private waitForTurn(): Flow<void> {
+  private waitForDispatch(): Flow<void> {
     const { dispatcher, queues } = this.env;
     const { timeoutMs, deadlineMs } = this.scope;
     const lengths = this.keys.map((key) => queues.lengthOf(key));
@@ -122,11 +123,11 @@ export class Transaction implements Member {
   private *takeKeys(): Flow<void> {
     // An explanation shows the transaction's own steps.
     const member = this.request.isExplained === true ? undefined : this;
-    const place = (this.place = this.env.queues.join(this.keys, member));
-    if (place.isRunning) return;
+    const entry = (this.entry = this.env.queues.join(this.keys, member));
+    if (entry.isRunning) return;
     const terms = { cause: 'key', untilMs: lastStartOf(this.scope), failure: contended('none') } as const;
     yield* this.env.dispatcher.wait(this.ticket, terms, (start) => {
-      place.onStart = start;
+      entry.onStart = start;
       return () => this.leave();
     });
   }
@@ -153,7 +154,7 @@ export class Transaction implements Member {
   }
 
   private leave(key?: FullKey): void {
-    if (this.place !== undefined) this.env.queues.leave(this.place, key);
+    if (this.entry !== undefined) this.env.queues.leave(this.entry, key);
   }
 
   private *makeAttempts(writer: Writer): Flow<TransactionResult> {
@@ -184,16 +185,16 @@ export class Transaction implements Member {
     }
   }
 
-  /** Checks alone lead no group, because its commit would leave a receipt, and make a backup that is no cut torn. */
+  /** A transaction that only checks leads no group. A group's steps count as writes, and reading must leave nothing (rule 56). */
   private nextAttempt(options: AttemptOptions): Attempt | Group {
     const { env } = this;
-    const place = must(this.place, 'a transaction attempts once it has its keys');
+    const entry = must(this.entry, 'a transaction attempts once it has its keys');
     const isWrite = options.operations.some(({ action }) => action.kind !== 'check');
-    env.queues.borrow(place);
-    const mayLead = isWrite && place.member !== undefined;
-    if (mayLead && env.queues.followersOf(place).length > 0 && env.mayGroup())
-      return new Group(env, this, place, options);
-    env.queues.returnBorrowed(place);
+    env.queues.borrow(entry);
+    const mayLead = isWrite && entry.member !== undefined;
+    if (mayLead && env.queues.followersOf(entry).length > 0 && env.mayGroup())
+      return new Group(env, this, entry, options);
+    env.queues.returnBorrowed(entry);
     return new Attempt(env, options);
   }
 
@@ -212,7 +213,7 @@ export class Transaction implements Member {
   private *giveWay(attempt: Attempt | Group, turn: Turn | undefined, backoffMsMax: number): Flow<void> {
     const { scheduler, keys, cycle, queues } = this.env;
     yield* attempt.cleanUp(turn);
-    if (this.place !== undefined) queues.returnQuiet(this.place);
+    if (this.entry !== undefined) queues.returnQuiet(this.entry);
     const waits = attempt.obstacles.map(({ key, intent, ageMs }) => keys.settler.waitFor(key, intent, ageMs));
     const failed = (yield* scheduler.all(waits)).find((each) => each instanceof Failed);
     yield* scheduler.sleep(new Prng(cycle.nextId() + cycle.nowMs * 1_000).next() * backoffMsMax);

@@ -169,18 +169,6 @@ describe('a group of transactions', () => {
     expect(alone.seen).toBe(0);
   });
 
-  it('gives a slow key another chance if its leader could not wait for long', () => {
-    const { tx, world, commits, first } = shop();
-    const slow = world.tap(tx.step('p', 'prepare', 'b'), 'drop');
-    first();
-    const hurried = tx.send('p', { stock: increment(-1) }, { timeoutMs: 300 });
-    const calls = [1, 2].map(() => tx.send('p', { b: increment(), stock: increment(-1) }));
-    tx.reach(commits);
-    slow.stop();
-    for (const call of [hurried, ...calls]) committed(tx.result(call));
-    expect(commits.seen).toBe(2);
-  });
-
   it('keeps its keys until its commit ends, although its refused leader has run out of time', () => {
     const { tx, world, ofGroup, first } = shop();
     world.tap(ofGroup('commit'), { delayMs: 400 });
@@ -206,6 +194,17 @@ describe('a group of transactions', () => {
     expect([a!, c!].map((call) => outcomeOf(tx.result(call)))).toEqual(['committed', 'committed']);
     expect(world.nowMs - sentMs).toBeLessThan(400);
     expect(b!.result).toBeUndefined();
+  });
+
+  it('forms again after a pause in which the keys of all followers were silent', () => {
+    const { tx, world, commits, first } = shop();
+    const lost = ['b', 'c', 'd'].map((name) => world.tap(tx.step('p', 'prepare', name), 'hold'));
+    first();
+    const calls = ['a', 'b', 'c', 'd'].map((name) => tx.send('p', order(name)));
+    tx.reach(commits);
+    for (const tap of lost) tap.stop();
+    expect(new Set(calls.map((call) => outcomeOf(tx.result(call))))).toEqual(new Set(['committed']));
+    expect(commits.seen).toBe(2);
   });
 
   it('lets large members run alone, and takes as many small ones as its primary has room for', () => {
