@@ -11,7 +11,7 @@ import type { Tally } from './tally.ts';
 
 /** How long a client waits beyond the request's timeout before it gives up. */
 const GRACE_MS = 200;
-/** A coordinator pushes back above 32 queued writes, of which some may not have reached the bus yet. */
+/** The smallest window of a node. */
 const QUEUE_MIN = 16;
 /** Failures that no run may produce: no state machine throws, and no key has that many superseded writes. */
 const IMPOSSIBLE_RESULTS = /^(?:internal|history_full)/;
@@ -118,12 +118,16 @@ export class Calls {
     this.narrate(operation, `${step.verb} ${step.id}: ${result}`);
   }
 
-  /** Even a few clients can queue many copies at a slow owner that they do not wait for. Only writes are refused for that. */
+  /**
+   * Even a few clients can fill an owner's window (rule 58): with copies that they do not wait for, or with the lost reads of
+   * one wide snapshot. Reads and writes have separate windows.
+   */
   private hasQueueAtOwner({ key }: PlanKey, { request, coordinator, ring }: ClientCall): boolean {
     const { queued, story } = this.options;
-    if (request.kind === 'get' || ring === undefined) return false;
+    if (ring === undefined) return false;
+    const work = request.kind === 'get' ? 'read' : 'write';
     return ownersIn(ring, key).some(
-      (owner) => queued.count(coordinator, owner, story.world.nowMs) >= QUEUE_MIN,
+      (owner) => queued.count(coordinator, owner, work, story.world.nowMs) >= QUEUE_MIN,
     );
   }
 }

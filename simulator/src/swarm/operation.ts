@@ -1,6 +1,6 @@
 import type { FullKey } from '@circlet/shared/ring/key.ts';
 import type { HeldContext, KeyLedger } from '../checks/key-ledger.ts';
-import type { QueuedWrites } from '../checks/queued-writes.ts';
+import type { QueuedRequests } from '../checks/queued-requests.ts';
 import type { ReplicaWatch } from '../checks/replica-watch.ts';
 import type { StateTransfers } from '../checks/state-transfers.ts';
 import type { Invariant } from '../checks/violation.ts';
@@ -39,7 +39,7 @@ export interface ClientsOptions {
   readonly keys: readonly PlanKey[];
   readonly watch: ReplicaWatch;
   readonly transfers: StateTransfers;
-  readonly queued: QueuedWrites;
+  readonly queued: QueuedRequests;
   readonly faults: Faults;
   readonly blame: (invariant: Invariant, what: string) => void;
   readonly narrate: (line: string) => void;

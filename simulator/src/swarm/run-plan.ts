@@ -9,7 +9,7 @@ import { Voters } from '../checks/atomic/voters.ts';
 import { BusWatch, REPLIES } from '../checks/bus-watch.ts';
 import { ChangeReports } from '../checks/change-reports.ts';
 import { KeyLedger } from '../checks/key-ledger.ts';
-import { QueuedWrites, WRITE_REQUESTS } from '../checks/queued-writes.ts';
+import { QueuedRequests, QUEUED_KINDS } from '../checks/queued-requests.ts';
 import { ReplicaWatch } from '../checks/replica-watch.ts';
 import { TRANSFER_KINDS, StateTransfers } from '../checks/state-transfers.ts';
 import type { Invariant, Violation } from '../checks/violation.ts';
@@ -195,9 +195,10 @@ class Run {
       );
       observe({ kind: ['changes', 'changed'] }, (message, frame) => reports.onMessage(message, frame));
     }
-    const queued = new QueuedWrites();
-    observe({ from: world.coordinators, kind: WRITE_REQUESTS }, (message, frame) => {
-      if ('id' in message) queued.onRequest(message.id, frame, world.nowMs);
+    const queued = new QueuedRequests();
+    observe({ from: world.coordinators, kind: QUEUED_KINDS }, (message, frame) => {
+      if ('id' in message)
+        queued.onRequest(message.id, message.kind === 'read' ? 'read' : 'write', frame, world.nowMs);
     });
     this.listen(world, watch, transfers, queued);
     this.keys = Array.from({ length: shape.keys }, (_, i) => {
@@ -253,7 +254,7 @@ class Run {
    * Feeds the nodes' readiness reports and state transfers to the checks. Frames between nodes are decoded
    * only during a move, refill or repair.
    */
-  private listen(world: World, watch: ReplicaWatch, transfers: StateTransfers, queued: QueuedWrites): void {
+  private listen(world: World, watch: ReplicaWatch, transfers: StateTransfers, queued: QueuedRequests): void {
     const lagMs = IN_FLIGHT_MS + frozenMs(this.plan);
     const onReadyReport = (message: Message, { from, header }: Frame) => {
       if (message.kind === 'moved' && message.isDone)
