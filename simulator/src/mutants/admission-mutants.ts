@@ -104,7 +104,10 @@ export const ADMISSION_MUTANTS: readonly Mutant[] = [
     file: 'coordinator/src/core/admission/dispatcher.ts',
     from: 'write.queueMs = KEY_QUEUE_COMMITS * commitMs;',
     to: 'write.queueMs = 0 * KEY_QUEUE_COMMITS;',
-    killedBy: { file: ALONE, title: 'a counter on slow disks takes over a hundred increments in a round' },
+    killedBy: {
+      file: ALONE,
+      title: 'a counter on slow disks takes far more increments at once than its first limit',
+    },
   },
   {
     name: 'key-limit-ignores-the-queue',

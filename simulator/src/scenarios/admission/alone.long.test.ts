@@ -40,10 +40,10 @@ it('a frozen node does not take the window from the other two', () => {
   expect(quiet.failures).toEqual({});
 });
 
-it('a counter on slow disks takes over a hundred increments in a round', () => {
-  const story = clusterOf(100_000, 20);
+it('a counter on slow disks takes far more increments at once than its first limit', () => {
+  const story = clusterOf(100_000, 5);
   expect(rateOf(new Application(story, { bucket: 'busy' }).flood(600, increment('counter')))).toBeGreaterThan(
-    2_000,
+    8_000,
   );
 });
 
