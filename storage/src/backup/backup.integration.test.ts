@@ -260,7 +260,7 @@ describe('restoring a backup', () => {
     const { path, manifest } = await makeBackup();
     const writeManifest = (content: unknown) =>
       writeFileSync(join(path, MANIFEST_FILE), JSON.stringify(content));
-    writeManifest({ ...manifest, format: 4 });
+    writeManifest({ ...manifest, format: 99 });
     await expect(restore(path)).rejects.toThrow('restore it with the version that made it');
     for (const wrong of [null, [], { ...manifest, rows: -1 }, { ...manifest, clusterMark: undefined }]) {
       writeManifest(wrong);

@@ -191,7 +191,7 @@ it('a backup with other secrets is restored only by its name and with --new-secr
 
 it('if the newest backup is unreadable, only an unattended restore takes an older one, and only to rejoin', async () => {
   place(RELEASE.format6, 'a-2026-12-16T060000Z');
-  place(RELEASE.format6, `a-${NAME}`, { format: 4 });
+  place(RELEASE.format6, `a-${NAME}`, { format: 99 });
   await expect(run('a', backups)).rejects.toThrow('restore it with the version that made it');
   const { keys, store } = await run('a', backups, '--if-any', '--initial-members', 'a');
   expect(keys).toBe(5);
