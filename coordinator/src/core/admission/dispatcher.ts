@@ -36,6 +36,8 @@ export interface WaitTerms {
   readonly untilMs: number;
   /** What the request gets if it is refused. */
   readonly failure: Failure;
+  /** As many requests of its key are running as may. */
+  readonly isKeyAtLimit?: boolean;
 }
 
 interface Wait extends Omit<WaitTerms, 'failure'> {
@@ -133,7 +135,7 @@ export class Dispatcher {
         const failure = kind === 'transaction' ? contended('none') : overloaded(outcome, cause === 'key');
         yield* this.wait(
           ticket,
-          { cause, untilMs: lastStartMs(needs, semaphores.queueMs), failure },
+          { cause, untilMs: lastStartMs(needs, semaphores.queueMs), failure, isKeyAtLimit: cause === 'key' },
           (start) => semaphores.enqueue(number, { tenant, weight: units, start: () => (hold(), start()) }),
         );
         checkRoom();
@@ -171,7 +173,8 @@ export class Dispatcher {
         leave();
         end(this.refusal(terms.failure));
       };
-      const wait = { ticket, cause: terms.cause, sinceMs, untilMs: terms.untilMs, refuse };
+      const { cause, untilMs, isKeyAtLimit = false } = terms;
+      const wait = { ticket, cause, sinceMs, untilMs, isKeyAtLimit, refuse };
       waits.push(wait);
       admission.waiting += ticket.places;
       this.mayBeOverLimit = true;
@@ -217,7 +220,7 @@ export class Dispatcher {
 
   /**
    * Returns the request to refuse while the places exceed their limit: the newest of the tenant that holds most. One that
-   * waits for a key goes first, so that a busy key cannot fill its own bucket's share.
+   * waits for a key goes first, above all for one that is at its limit, so that a busy key cannot fill its own bucket's share.
    */
   private victim(): Wait | undefined {
     const { waits } = this;
@@ -226,7 +229,9 @@ export class Dispatcher {
     const { heaviest } = places;
     const isHeaviest = ({ ticket }: Wait): boolean => isSameTenant(ticket.tenant, heaviest);
     const newest =
-      waits.findLast((wait) => wait.cause !== 'nodes' && isHeaviest(wait)) ?? waits.findLast(isHeaviest);
+      waits.findLast((wait) => wait.isKeyAtLimit === true && isHeaviest(wait)) ??
+      waits.findLast((wait) => wait.cause !== 'nodes' && isHeaviest(wait)) ??
+      waits.findLast(isHeaviest);
     // All requests of the heaviest may be running, as with a caller that has one in each of many buckets.
     const victim =
       newest ??

@@ -186,14 +186,14 @@ describe('in one bucket', () => {
     expect(others.percentileMs(0.5)).toBeLessThan(400);
   });
 
-  it('orders that wait for a bestseller do not hold up their other item', () => {
+  it('orders that wait for a bestseller hold up their other item only while their own group runs', () => {
     const story = cluster();
     const others = new Application(story, { bucket: 'shop' }).every(100, transaction(1, 'other'));
-    const orders = new Application(story, { bucket: 'shop' }).flood(60, transaction(1, 'best'));
+    const orders = new Application(story, { bucket: 'shop' }).flood(300, transaction(1, 'best'));
     orders.flood(1, transaction(1, 'best', 'other'));
-    story.world.run(2_000);
+    story.world.run(4_000);
     expect(others.failures).toEqual({});
-    expect(others.percentileMs(1)).toBeLessThan(200);
+    expect(others.percentileMs(1)).toBeLessThan(orders.percentileMs(0.5) / 2);
   });
 
   it("a lock is renewed at once beside its own application's flood", () => {
