@@ -18,7 +18,7 @@ interface Period {
 }
 
 /**
- * Tells whether the nodes are shared, so that keeping their queues short helps somebody (rule 58). That costs throughput,
+ * Tells whether the nodes are shared, so that short queues would help a quiet tenant (rule 58). That costs throughput,
  * because commits get smaller. So it is not done for an application that is alone, even if that floods several buckets.
  */
 export class Activity {

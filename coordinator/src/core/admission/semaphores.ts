@@ -12,7 +12,7 @@ interface Semaphore {
   /** Its first holder. */
   readonly tenant: Tenant;
   held: number;
-  /** Undefined until somebody has to wait. */
+  /** Undefined until a request has to wait. */
   queue: FairQueue<SemaphoreWaiter> | undefined;
   /** Of releases, since then. */
   rate?: Rate;
