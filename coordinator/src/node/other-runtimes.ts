@@ -3,7 +3,7 @@ import type { Socket } from 'node:net';
 
 /**
  * Workarounds for the ways in which `node:http` of Deno and Bun differs from Node's
- * (docs/operations/runtimes.md).
+ * (docs/install.md#deno-and-bun).
  */
 export const IS_BUN = 'bun' in process.versions;
 export const IS_NODE = !IS_BUN && !('deno' in process.versions);
