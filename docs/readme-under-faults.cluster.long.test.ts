@@ -64,6 +64,6 @@ it('the README and "Try a failure" stay true while NATS stalls and restarts', {
     await faults.stop();
   }
   expect(requests).toHaveLength(4);
-  expect(requests[2]?.siblings).toEqual(['tea', 'cake']);
+  expect(requests[3]?.siblings).toEqual(['tea', 'cake']);
   expect(failure.at(-1)?.prints).toBe('still here');
 });

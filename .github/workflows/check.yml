@@ -29,7 +29,7 @@ jobs:
       - uses: ./.github/actions/setup
       - run: .ci/run ${{ matrix.part }}
 
-  # The README's first commands, on the oldest Node that it allows.
+  # The README's first commands, on the oldest Node that it allows, with that Node's npm 10.
   macos:
     runs-on: macos-15
     timeout-minutes: 20
@@ -38,7 +38,6 @@ jobs:
       - uses: actions/setup-node@v6
         with:
           node-version: 20
-      - run: npm install --global npm@11.19.1
       - run: npm ci
       - name: Write to the cluster of npm start, and read the value back
         run: |
