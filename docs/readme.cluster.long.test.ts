@@ -11,7 +11,8 @@ it('every command of the README and of "Try a failure" works in a fresh clone, i
   // The commands use the default ports, so skip rather than send them to another cluster.
   skip(!(await isFree(8080)) || !(await isFree(8180)), 'port 8080 or 8180 is in use');
   const user = new NewUser();
-  onTestFinished(() => user.leave(), 60_000);
+  // Deleting the clone's node_modules can take over a minute on a busy disk.
+  onTestFinished(() => user.leave(), 300_000);
   const clone = user.cloneRepository();
   const commands = [...README_COMMANDS, ...FAILURE_COMMANDS];
   expect(commands.length).toBeGreaterThan(10);
