@@ -60,21 +60,38 @@ export async function runBatch(
   return results;
 }
 
-/** Gets atomic keys. A coordinator of 0.4.0 or earlier refuses each, because it does not know the field. */
+/**
+ * Gets atomic keys. The result is undefined for a key that needs a get of its own, which has a whole timeout and its own
+ * retries. A coordinator of 0.4.0 or earlier refuses each key, and a proxy may refuse only the batch.
+ */
 export async function getAtomicBatch(
   http: Http,
   bucket: string,
   keys: readonly string[],
   options: RequestOptions,
-): Promise<BatchResult[]> {
+): Promise<(BatchResult | undefined)[]> {
   const tasks = keys.map((key, index): Task => {
     const operation = { op: 'get', bucket, key } as const;
     const json = JSON.stringify({ ...operation, atomic: true } satisfies wire.BatchOperation);
     return { index, operation, keyPath: keyPath(bucket, key), json, mayBeApplied: false };
   });
-  const results: BatchResult[] = [];
-  for (const chunk of chunksOf(tasks)) await runChunk(http, chunk, options, results);
+  const results: (BatchResult | undefined)[] = [];
+  for (const chunk of tasks.length === 0 ? [] : chunksOf(tasks)) {
+    try {
+      const replies = await send(http, chunk, { ...options, isFinal: lacksRoom });
+      results.push(...replies.map((reply) => (reply instanceof CircletError ? undefined : reply)));
+    } catch (error) {
+      if (!(error instanceof CircletError)) throw error;
+      const wouldGetsFail = error.retryable && !lacksRoom(error);
+      results.push(...chunk.map((task) => (wouldGetsFail ? errorOf(task, error) : undefined)));
+    }
+  }
   return results;
+}
+
+/** While large responses fill a coordinator's memory, it refuses a batch but serves small gets. */
+function lacksRoom(error: CircletError): boolean {
+  return error.code === 'overloaded' && error.problem?.reason !== 'rate';
 }
 
 /** The tasks of each request. A key appears once in a request, so a retry cannot reorder its operations. */
@@ -241,7 +258,11 @@ function errorOf(task: Task, error: CircletError): CircletError {
   return withOutcome(copy, isWrite ? (task.mayBeApplied ? 'unknown' : 'none') : undefined);
 }
 
-async function send(http: Http, tasks: readonly Task[], options: CallOptions): Promise<BatchResult[]> {
+async function send(
+  http: Http,
+  tasks: readonly Task[],
+  options: CallOptions & SendOptions,
+): Promise<BatchResult[]> {
   const replacing = tasks.filter(({ operation }) => operation.op === 'put' && operation.replace === true);
   const isRetry = replacing.some(({ mayBeApplied }) => mayBeApplied);
   const response = await http.send(

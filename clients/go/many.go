@@ -93,7 +93,10 @@ func (k *keys[T]) readBatch(ctx context.Context, keys []string) (map[string]stat
 	r := request{method: "POST", route: "batch", query: k.quorum, onlyReads: true}
 	// A proxy may refuse only the batch, and a single get of an atomic key needs none.
 	r.isFinal = func(e *Error) bool {
-		return k.kind == "atomic" && e.Status/100 == 4 && e.Status != http.StatusRequestTimeout && e.Status != http.StatusTooManyRequests
+		isRefusal := e.Status/100 == 4 && e.Status != http.StatusRequestTimeout && e.Status != http.StatusTooManyRequests
+		// While large responses fill a coordinator's memory, it refuses a batch but serves small gets.
+		lacksRoom := e.Code == "overloaded" && e.Reason != "rate"
+		return k.kind == "atomic" && (isRefusal || lacksRoom)
 	}
 	in, err := k.client.call(ctx, r.withJSON("operations", gets))
 	if r.isFinal(details(err)) {

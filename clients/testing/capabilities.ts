@@ -127,14 +127,35 @@ export const CAPABILITIES: typeof SCENARIOS = {
     expect(await call('getMany', { ...ATOMIC, keys: ['k', 'missing'] })).toEqual({ k: 1 });
   },
 
-  async 'Get, set and delete many keys: an atomic key that times out in its batch is read again'({
+  async 'Get, set and delete many keys: an atomic key that times out in every batch is read alone'({
     call,
     proxy,
   }) {
     await call('set', ONE);
     const timeout = { type: 'urn:circlet:problem:timeout', code: 'timeout', status: 504, detail: 'Made up.' };
-    proxy.next(edit(() => ({ results: [{ status: 504, problem: timeout }] })));
+    const timesOut = edit(() => ({ results: [{ status: 504, problem: timeout }] }));
+    proxy.fault = ({ path }) => (path === '/v1/batch' ? timesOut : undefined);
     expect(await call('getMany', { ...ATOMIC, keys: ['k'] })).toEqual({ k: 1 });
+  },
+
+  async 'Get, set and delete many keys: atomic keys are read alone if there is no room for their batch'({
+    call,
+    proxy,
+  }) {
+    await call('set', ONE);
+    proxy.fault = ({ path }) => (path === '/v1/batch' ? problem(429, 'overloaded', {}) : undefined);
+    expect(await call('getMany', { ...ATOMIC, keys: ['k', 'missing'] })).toEqual({ k: 1 });
+    expect(proxy.sent('POST')).toHaveLength(1);
+  },
+
+  async "Get, set and delete many keys: a batch that exceeds the token's rate is sent again whole"({
+    call,
+    proxy,
+  }) {
+    await call('set', ONE);
+    proxy.next(problem(429, 'overloaded', { reason: 'rate' }));
+    expect(await call('getMany', { ...ATOMIC, keys: ['k', 'missing'] })).toEqual({ k: 1 });
+    expect(proxy.sent('POST')).toHaveLength(2);
   },
 
   async 'Get, set and delete many keys: other keys stay'({ call }) {

@@ -15,7 +15,6 @@ import type {
   LockHolder,
   PatchOperation,
   RawPutOptions,
-  ReadResult,
   RequestOptions,
   TtlOptions,
 } from '../types.ts';
@@ -268,11 +267,10 @@ export class AtomicHandle<T> implements AtomicBucket<T> {
     const results = await getAtomicBatch(this.#client.http, this.name, unique, this.#withTimeout(options));
     const reads = new Map(unique.map((key, at) => [key, results[at]]));
     return await forEachKey(this.name, unique, async (key) => {
-      const read = reads.get(key) as ReadResult | CircletError;
-      if (!(read instanceof CircletError)) return (await this.#entryOf(key, storedOf(read), options))?.value;
-      if (read.retryable) throw read;
-      // An earlier coordinator, or a proxy, may refuse only the batch.
-      return await this.get(key, options);
+      const read = reads.get(key);
+      if (read === undefined) return await this.get(key, options);
+      if (read instanceof CircletError) throw read;
+      return (await this.#entryOf(key, storedOf(read), options))?.value;
     });
   }
 

@@ -118,6 +118,11 @@ def is_refusal(error: CircletError) -> bool:
     return not error.transient or error._attempts < math.inf
 
 
+def lacks_room(error: CircletError) -> bool:
+    """While large responses fill a coordinator's memory, it refuses a batch but serves small gets."""
+    return error.code == "overloaded" and error.problem.get("reason") != "rate"
+
+
 def problem_error(problem: dict[str, Any]) -> CircletError:
     transient = problem["status"] in (408, 429) or problem["status"] >= 500
     unknown = problem.get("outcome") == "unknown"

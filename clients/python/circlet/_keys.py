@@ -16,7 +16,7 @@ from typing import Any, Final, Generic, Literal, TypeVar, overload
 import httpx
 
 from ._conditions import Condition, condition_of
-from ._errors import CircletError, batch_error, is_refusal
+from ._errors import CircletError, batch_error, is_refusal, lacks_room
 from ._http import Http, Request, backoff, escape, has_time
 from ._process import process
 from ._values import (
@@ -429,7 +429,7 @@ class _Keys(ABC, Generic[V]):
             request = operations_request("POST", "/v1/batch", [get | {"key": key} for key in batch])
             request.query, request.only_reads = dict(self._quorum), True
             # A proxy may refuse only the batch, and a single get of an atomic key needs none.
-            request.is_final = lambda error: is_atomic and is_refusal(error)
+            request.is_final = lambda error: is_atomic and (is_refusal(error) or lacks_room(error))
             try:
                 results = (await self._send(request, end)).json()["results"]
             except CircletError as error:
