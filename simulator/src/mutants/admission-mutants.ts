@@ -88,6 +88,17 @@ export const ADMISSION_MUTANTS: readonly Mutant[] = [
     killedBy: { file: FAIRNESS, title: 'is refused within its timeout, and is not applied' },
   },
   {
+    name: 'burst-has-no-window',
+    breaks: 'rule 58: a burst gives an idle node more than it can write within the timeout',
+    file: 'coordinator/src/core/cluster/node-window.ts',
+    from: 'isPrompt ? BURST : this.pendingMin',
+    to: 'isPrompt ? Infinity : this.pendingMin',
+    killedBy: {
+      file: ALONE,
+      title: 'a burst that 3 slow nodes cannot write in time gets 429, and no unknown outcome',
+    },
+  },
+  {
     name: 'window-is-fixed',
     breaks: 'rule 58: a shared node gets only a few requests, however slow its disk is',
     file: 'coordinator/src/core/cluster/node-window.ts',

@@ -82,7 +82,7 @@ export class NodeGates {
       gate.passed += weight;
       ticket.onRelease.push(() => (gate.passed -= weight));
     }
-    this.expect(needs, 0);
+    this.expect(needs);
     return undefined;
   }
 
@@ -109,7 +109,7 @@ export class NodeGates {
       if (gate.queue.size > 0) this.busy.add(gate);
       gate.running += waiter.weight;
       waiter.ticket.onRelease.push(() => (gate.running -= waiter.weight));
-      this.expect(waiter.needs, waiter.needs.work === 'write' ? 1 : 0);
+      this.expect(waiter.needs);
       waiter.start();
       return true;
     }
@@ -163,10 +163,11 @@ export class NodeGates {
     return free < owners ? first?.windows[work] : undefined;
   }
 
-  private expect({ work, vnode, following }: NodeNeeds, first: number): void {
-    if (first + following === 0) return;
-    for (const { windows } of this.responsiveOwners(vnode))
-      windows[work].expect(first + following, this.cycle.nowMs);
+  private expect({ work, vnode, following }: NodeNeeds): void {
+    // A write goes to its lead first, but every owner will get it.
+    const requests = following + (work === 'write' ? 1 : 0);
+    if (requests === 0) return;
+    for (const { windows } of this.responsiveOwners(vnode)) windows[work].expect(requests, this.cycle.nowMs);
   }
 
   private responsiveOwners(vnode: number): readonly NodeView[] {

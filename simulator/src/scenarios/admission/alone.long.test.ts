@@ -70,3 +70,26 @@ it('a burst that fills all places is served whole, also beside a quiet applicati
   story.world.run(5_000);
   expect(burst.counts).toEqual({ ok: 1_990 });
 });
+
+it.each([
+  [3, 150],
+  [12, 75],
+])(
+  'a burst that %i slow nodes cannot write in time gets 429, and no unknown outcome',
+  (storage, perSecond) => {
+    const story = clusterOf(perSecond, 1, { storage });
+    const burst = new Application(story, { bucket: 'busy' });
+    for (let i = 0; i < 1_990; i++) burst.send(put);
+    story.world.run(8_000);
+    expect(Object.keys(burst.failures)).toEqual(['overloaded']);
+    expect(burst.served).toBeGreaterThan(350);
+  },
+);
+
+it('a burst that fills all places is served whole by nodes that take 100 ms to sync', () => {
+  const story = clusterOf(100_000, 100);
+  const burst = new Application(story, { bucket: 'busy' });
+  for (let i = 0; i < 1_990; i++) burst.send(put);
+  story.world.run(5_000);
+  expect(burst.counts).toEqual({ ok: 1_990 });
+});
