@@ -20,6 +20,17 @@ export const LOCK_MUTANTS: readonly Mutant[] = [
     to: 'undefined',
   },
   {
+    name: 'lock-waiter-misses-being-passed',
+    breaks:
+      'rule 47: a waiter that was passed over joins again only at the next refresh, behind later arrivals',
+    file: LOCK,
+    from: 'this.waiters.isAnyPassedBy(seen)',
+    to: 'false',
+    killedBy: scenario(
+      'a waiter that is passed over between two of its requests stays ahead of later arrivals',
+    ),
+  },
+  {
     name: 'lock-token-is-constant',
     breaks: 'rule 47: a new owner does not get a higher token',
     file: LOCK,

@@ -521,6 +521,10 @@ export class Lock {
     // The release of an owner that is out of turn writes the queue, which brings a view anyway.
     if (this.lastOwner && isOutOfTurn(this.lastOwner.holder) && !isOutOfTurn(seen.holder))
       this.outOfTurnUntilMs = this.env.cycle.nowMs;
+    // A place that lapses between two requests of its client can be passed over. It must go to the end now, and not at
+    // the next refresh, behind all who arrive until then.
+    if (seen.contender !== this.lastOwner?.contender && this.waiters.isAnyPassedBy(seen))
+      this.queue.ensureView(this.env.cycle.nowMs);
     this.lastOwner = seen;
   }
 

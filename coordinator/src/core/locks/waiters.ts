@@ -139,6 +139,12 @@ export class Waiters {
     for (const [contender, endMs] of this.departed) if (endMs <= untilMs) this.departed.delete(contender);
   }
 
+  /** Whether the last view of the queue has a waiter of this coordinator ahead of an owner that is in turn. */
+  isAnyPassedBy({ contender, holder }: Held): boolean {
+    const first = this.queue.places.find(({ id }) => id === contender || this.queued.has(id));
+    return first !== undefined && first.id !== contender && !isOutOfTurn(holder);
+  }
+
   /** Compares the places with a new view of the queue. Others can remove, overwrite or pass over a place. */
   keepPlaces(owner: Held | undefined, isHeld: boolean, atMs: number): void {
     const { queue, env } = this;

@@ -420,3 +420,20 @@ describe('clients of 0.1.0', () => {
     expect(locks.granted(waiter).kind).toBe('granted');
   });
 });
+
+it('a waiter that is passed over between two of its requests stays ahead of later arrivals', () => {
+  const { locks, world, owner } = heldLock();
+  const first = locks.queue('q', 'lapsed', 1_000);
+  const next = locks.queue('p', 'next');
+  const other = locks.queue('q', 'other');
+  expect(locks.result(first)?.kind).toBe('held');
+  world.run(2);
+  // q renews the place before it hears of the new owner.
+  world.tap({ to: 'q', kind: 'changed' }, { delayMs: 30 });
+  locks.release('p', owner);
+  const repeated = locks.queue('q', 'lapsed');
+  locks.queue('r', 'later');
+  locks.release('p', locks.granted(next));
+  locks.release('p', locks.granted(other));
+  expect(locks.result(repeated, PROMPT_MS)?.kind).toBe('granted');
+});
