@@ -7,8 +7,8 @@ const ABSENCE_MS = 10_000;
 /** A volume stores 300 entries a second, so four nodes take 400 puts. */
 const commitMs = (_node: string, entries: number) => entries && 2 + (1_000 * entries) / 300;
 
-function afterAbsence(perSecond: number) {
-  const options = { storage: 4, coordinators: 1, requestsMax: 2_000, commitMs, repair: DEFAULT_REPAIR };
+function afterAbsence(perSecond: number, storage = 4) {
+  const options = { storage, coordinators: 1, requestsMax: 2_000, commitMs, repair: DEFAULT_REPAIR };
   const story = new Story({ seed: 1, ...options });
   const load = new SteadyLoad(story, 'plain');
   load.run(perSecond, 3_000);
@@ -27,14 +27,15 @@ it('a lost pull is repeated while the pages of other holders wait', () => {
 });
 
 it.each([
-  [500, 'a saturated'],
-  [200, 'a half idle'],
-])('at %i puts a second, a node of %s cluster catches up within twice its absence', (perSecond) => {
-  const { story, load } = afterAbsence(perSecond);
+  ['four saturated', 2, 4, 500],
+  ['six saturated', 5, 6, 750],
+  ['six half idle', 1.5, 6, 300],
+])('one of %s nodes catches up within %d times its absence', (_, times, storage, perSecond) => {
+  const { story, load } = afterAbsence(perSecond, storage);
   const missed = story.hints();
   expect(missed).toBeGreaterThan(1_000);
   story.world.start('n1');
-  load.run(perSecond, 2 * ABSENCE_MS);
+  load.run(perSecond, times * ABSENCE_MS);
   expect(story.hints()).toBeLessThan(missed / 20);
   const { written: _written, 'overloaded, none': _refused, ...failures } = load.counts;
   expect(failures).toEqual({});
