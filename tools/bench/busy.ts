@@ -18,6 +18,7 @@ import { fillInBatches, nameOf } from './runner/filled-store.ts';
 import { againstOption, checkoutsOf, positive } from './runner/flags.ts';
 import { expectStatus, type Load, loadUntil, measure } from './runner/load.ts';
 import { print } from './runner/report.ts';
+import { Samples } from './runner/rounds.ts';
 import { Volumes } from './volume/volumes.ts';
 
 type Options = Record<'keys' | 'missed' | 'valueBytes', number> & {
@@ -91,23 +92,26 @@ export const preset = new Command('bench:busy')
   .addOption(new Option('--only <jobs...>', 'jobs to run').choices(Object.keys(JOBS)))
   .addOption(againstOption)
   .action(async (options: Options) => {
-    const rates = options.rates.map((text) => (text === '0' ? 0 : positive(text)));
-    for (const { name, root } of checkoutsOf(options)) {
-      const idleSeconds = new Map<string, number>();
-      for (const rate of rates) {
-        print(`${name}: ${options.keys} keys, ${rate} requests a second`);
-        // Pruning needs a reap round every minute, which would hold up the other jobs.
-        const groups = Map.groupBy(options.only ?? Object.keys(JOBS), (job) => job === 'prune');
-        for (const only of groups.values()) await measureJobs(root, rate, { ...options, only }, idleSeconds);
-      }
-    }
+    for (const { name, root } of checkoutsOf(options)) await measureBusy(options, name, root);
   });
+
+/** Each figure is under the name of its job and the rate of requests. */
+export async function measureBusy(options: Options, name = 'circlet', root?: string): Promise<Samples> {
+  const samples = new Samples();
+  for (const rate of options.rates.map((text) => (text === '0' ? 0 : positive(text)))) {
+    print(`${name}: ${options.keys} keys, ${rate} requests a second`);
+    // Pruning needs a reap round every minute, which would hold up the other jobs.
+    const groups = Map.groupBy(options.only ?? Object.keys(JOBS), (job) => job === 'prune');
+    for (const only of groups.values()) await measureJobs(root, rate, { ...options, only }, samples);
+  }
+  return samples;
+}
 
 async function measureJobs(
   root: string | undefined,
   rate: number,
   options: Options & { only: string[] },
-  idleSeconds: Map<string, number>,
+  samples: Samples,
 ): Promise<void> {
   const { keys, valueBytes, only } = options;
   using volumes = options.volume === undefined ? undefined : new Volumes(options.volume);
@@ -135,22 +139,23 @@ async function measureJobs(
     const taking = secondsOf(job);
     const load = usual && (await loadUntil(taking, rate, send));
     const seconds = await taking;
-    if (rate === 0) idleSeconds.set(name, seconds);
+    samples.add(`${name} ${rate} rows a second`, job.rows / seconds);
+    samples.add(`${name} ${rate} seconds`, seconds);
     const cells = [`${seconds.toFixed(1)} s`, `${(job.rows / seconds).toFixed(0)} rows/s`];
-    if (load !== undefined)
-      cells.push(...besideLoad(load, usual, seconds / (idleSeconds.get(name) ?? Number.NaN)));
+    if (load !== undefined) {
+      const p99Ratio = load.p99Ms / must(usual, 'a usual load').p99Ms;
+      samples.add(`${name} ${rate} p99 ratio`, p99Ratio);
+      samples.add(`${name} ${rate} failed`, load.failures);
+      cells.push(...besideLoad(load, p99Ratio, seconds / samples.median(`${name} 0 seconds`)));
+    }
     print(`  ${name.padEnd(7)} ${cells.join(', ')}`);
   }
 }
 
-function besideLoad(
-  { p99Ms, failures }: Load,
-  usual: Load | undefined,
-  timesIdle: number,
-): readonly string[] {
+function besideLoad({ p99Ms, failures }: Load, p99Ratio: number, timesIdle: number): readonly string[] {
   return [
     ...(Number.isNaN(timesIdle) ? [] : [`${timesIdle.toFixed(1)} times as long as idle`]),
-    `p99 ${p99Ms.toFixed(1)} ms (${(p99Ms / must(usual, 'a usual load').p99Ms).toFixed(1)} times)`,
+    `p99 ${p99Ms.toFixed(1)} ms (${p99Ratio.toFixed(1)} times)`,
     `${failures} failed`,
   ];
 }

@@ -40,10 +40,10 @@ export const preset = new Command('bench:messages')
   .option('--keys <n>', 'requests of each kind', positive, 1_000)
   .option('--seconds <n>', 'simulated time in which background messages are counted', positive, 20)
   .action(({ nodes = [3, 30, 99], ...options }: Options) => {
-    for (const storage of nodes) measure(storage, options);
+    for (const storage of nodes) countMessages(storage, options);
   });
 
-function measure(storage: number, options: Options): void {
+export function countMessages(storage: number, options: Options): readonly Row[] {
   const { keys } = options;
   const vnodes = Math.max(256, 2 ** Math.ceil(Math.log2(3 * storage)));
   // The puts of the first round with a zone down fill about a third of the room for hints.
@@ -87,6 +87,7 @@ function measure(storage: number, options: Options): void {
   if (held > 0)
     print(`When the zone returns, each of ${held} hints is read ${(hints / held).toFixed(1)} times.`);
   print(chancesOf(must(world.newest, 'a topology')));
+  return rows;
 }
 
 function rowsOf(story: Story, state: string, { keys, seconds }: Options): readonly Row[] {

@@ -8,7 +8,7 @@ import { nameOf } from './runner/filled-store.ts';
 import { positive } from './runner/flags.ts';
 import { measureAndPrint, type Phase } from './runner/load.ts';
 import { print } from './runner/report.ts';
-import { inTurn, runRounds } from './runner/rounds.ts';
+import { inTurn, runRounds, type Samples } from './runner/rounds.ts';
 
 type Options = Record<'small' | 'large' | 'operations' | 'newKeys' | 'rounds', number> & {
   randomNames?: true;
@@ -30,22 +30,7 @@ export const preset = new Command('bench:scale')
   .option('--rounds <n>', 'repetitions of the phases', positive, 3)
   .option('--random-names', 'give the new keys random names instead of ascending ones')
   .action(async (options: Options) => {
-    await using running = new AsyncDisposableStack();
-    const start = async () =>
-      running.use(
-        await BenchCluster.start(CLIENTS, { envOfRole: { storage: cappedNodes(running), coordinator: {} } }),
-      );
-    const [small, large] = [await start(), await start()];
-    const stores = [await fill(small, 'small', options), await fill(large, 'large', options)];
-    const results = await runRounds(options.rounds, async (samples, round) => {
-      for (const kind of KINDS) {
-        for (const store of inTurn(round, stores)) {
-          const { cpuUs, bytes } = await store[kind]();
-          samples.add(`${store.size} ${kind} CPU`, cpuUs);
-          samples.add(`${store.size} ${kind} bytes`, bytes);
-        }
-      }
-    });
+    const results = await measureScale(options);
     const summary = KINDS.flatMap((kind) =>
       ['CPU', 'bytes'].map((what) => {
         const [ofLarge, ofSmall] = [`large ${kind} ${what}`, `small ${kind} ${what}`];
@@ -55,6 +40,25 @@ export const preset = new Command('bench:scale')
     );
     print(['', ...summary].join('\n'));
   });
+
+export async function measureScale(options: Options): Promise<Samples> {
+  await using running = new AsyncDisposableStack();
+  const start = async () =>
+    running.use(
+      await BenchCluster.start(CLIENTS, { envOfRole: { storage: cappedNodes(running), coordinator: {} } }),
+    );
+  const [small, large] = [await start(), await start()];
+  const stores = [await fill(small, 'small', options), await fill(large, 'large', options)];
+  return await runRounds(options.rounds, async (samples, round) => {
+    for (const kind of KINDS) {
+      for (const store of inTurn(round, stores)) {
+        const { cpuUs, bytes } = await store[kind]();
+        samples.add(`${store.size} ${kind} CPU`, cpuUs);
+        samples.add(`${store.size} ${kind} bytes`, bytes);
+      }
+    }
+  });
+}
 
 /** Fills the cluster's stores, and returns the phases on them. */
 async function fill(cluster: BenchCluster, size: 'small' | 'large', options: Options) {

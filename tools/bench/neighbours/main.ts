@@ -6,7 +6,7 @@ import { BenchCluster } from '../runner/cluster.ts';
 import { aboveZero, againstOption, checkoutsOf, positive } from '../runner/flags.ts';
 import { sendUntil } from '../runner/load.ts';
 import { tablePrinter } from '../runner/report.ts';
-import { inTurn, runRounds } from '../runner/rounds.ts';
+import { inTurn, runRounds, Samples } from '../runner/rounds.ts';
 import { median, quantile } from '../runner/statistics.ts';
 import type { FloodOrder, FloodResult } from './flood-thread.ts';
 import { FLOODS, newKey, VALUE } from './floods.ts';
@@ -48,41 +48,49 @@ export const preset = new Command('bench:neighbours')
   .option('--through-one', 'the flood uses only the first coordinator')
   .option('--alone', 'also run each flood without the quiet application')
   .addOption(againstOption)
-  .action(async (names: readonly string[], options: Options) => {
-    const { seconds, coordinators } = options;
-    await using clusters = new AsyncDisposableStack();
-    const sides: Side[] = [];
-    for (const { name, root } of checkoutsOf(options)) {
-      const cluster = clusters.use(await BenchCluster.start(128, { root, coordinators }));
-      const urls = cluster.local.urls.slice(0, options.throughOne ? 1 : undefined);
-      await flood({ name: 'puts', urls: cluster.local.urls, seconds: seconds / 3 });
-      await cluster.untilIdle();
-      await quietFor(cluster, seconds / 2);
-      sides.push({ name, cluster, urls });
-    }
-    const printRow = tablePrinter(22);
-    for (const name of Object.keys(FLOODS).filter((each) => names.length === 0 || names.includes(each))) {
-      const results = await runRounds(options.rounds, async (samples, round) => {
-        for (const side of inTurn(round, sides))
-          for (const [figure, value] of Object.entries(await measure(side, name, options)))
-            samples.add(`${side.name} ${figure}`, value);
+  .action(
+    async (names: readonly string[], options: Options) => void (await measureNeighbours(names, options)),
+  );
+
+/** Runs the named floods, or all. Each figure is under the names of its flood and its checkout. */
+export async function measureNeighbours(names: readonly string[], options: Options): Promise<Samples> {
+  const all = new Samples();
+  const { seconds, coordinators } = options;
+  await using clusters = new AsyncDisposableStack();
+  const sides: Side[] = [];
+  for (const { name, root } of checkoutsOf(options)) {
+    const cluster = clusters.use(await BenchCluster.start(128, { root, coordinators }));
+    const urls = cluster.local.urls.slice(0, options.throughOne ? 1 : undefined);
+    await flood({ name: 'puts', urls: cluster.local.urls, seconds: seconds / 3 });
+    await cluster.untilIdle();
+    await quietFor(cluster, seconds / 2);
+    sides.push({ name, cluster, urls });
+  }
+  const printRow = tablePrinter(22);
+  for (const name of Object.keys(FLOODS).filter((each) => names.length === 0 || names.includes(each))) {
+    const results = await runRounds(options.rounds, async (samples, round) => {
+      for (const side of inTurn(round, sides))
+        for (const [figure, value] of Object.entries(await measure(side, name, options)))
+          samples.add(`${side.name} ${figure}`, value);
+    });
+    all.include(results, `${name} `);
+    for (const side of sides) {
+      const of = (figure: string): number => results.median(`${side.name} ${figure}`);
+      const most = (figure: string): number => Math.max(...(results.get(`${side.name} ${figure}`) ?? []));
+      printRow({
+        flood: sides.length > 1 ? `${name}, ${side.name}` : name,
+        ...(options.alone && { 'alone/s': of('alone') }),
+        'busy/s': of('perSecond'),
+        'busy errors': most('errors'),
+        'quiet failed': most('failed'),
+        'p50, ms': of('p50Ms').toFixed(1),
+        'to idle': of('toIdle').toFixed(1),
+        'p95, ms': of('p95Ms'),
       });
-      for (const side of sides) {
-        const of = (figure: string): number => results.median(`${side.name} ${figure}`);
-        const most = (figure: string): number => Math.max(...(results.get(`${side.name} ${figure}`) ?? []));
-        printRow({
-          flood: sides.length > 1 ? `${name}, ${side.name}` : name,
-          ...(options.alone && { 'alone/s': of('alone') }),
-          'busy/s': of('perSecond'),
-          'busy errors': most('errors'),
-          'quiet failed': most('failed'),
-          'p50, ms': of('p50Ms').toFixed(1),
-          'to idle': of('toIdle').toFixed(1),
-          'p95, ms': of('p95Ms'),
-        });
-      }
     }
-  });
+  }
+  return all;
+}
 
 async function measure(
   { cluster, urls }: Side,
@@ -99,7 +107,13 @@ async function measure(
     setTimeout(1_000 * RAMP * seconds).then(() => quietFor(cluster, (1 - RAMP) * seconds)),
   ]);
   await cluster.untilIdle();
-  return { ...busy, ...quiet, alone: alone?.perSecond ?? 0, toIdle: quiet.p50Ms / idle.p50Ms };
+  return {
+    ...busy,
+    ...quiet,
+    alone: alone?.perSecond ?? 0,
+    idleMs: idle.p50Ms,
+    toIdle: quiet.p50Ms / idle.p50Ms,
+  };
 }
 
 async function flood(workerData: FloodOrder): Promise<FloodResult> {

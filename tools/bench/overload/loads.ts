@@ -107,5 +107,6 @@ export const LOADS: readonly Load[] = [
   },
   { name: 'get-256', clients: 1_000, request: gets('small', KEYS) },
   { name: 'put-256', clients: 1_000, request: puts(SMALL) },
+  { name: 'put-buckets', clients: 1_000, request: () => requestOf('PUT', `/v1/kv/b${written++}/key`, SMALL) },
   { name: 'connections', clients: 4_000, request: puts(SMALL) },
 ];

@@ -1,6 +1,7 @@
-import { existsSync, mkdirSync, readFileSync, rmdirSync, writeFileSync } from 'node:fs';
+import { existsSync, mkdirSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { atExit } from '@circlet/shared/testing/at-exit.ts';
+import { ownCgroup, removeWhenEmpty } from '../runner/cgroups.ts';
 
 /** One memory cgroup for each pod, below the cgroup of this process. The kernel kills a pod that needs more than its limit. */
 export interface MemoryCap {
@@ -45,25 +46,4 @@ export function capMemory(limitsMiB: Readonly<Record<string, number>>): MemoryCa
     remove();
     return error instanceof Error ? error.message : String(error);
   }
-}
-
-/** A pod that was just killed takes a moment to leave its cgroup. */
-export function removeWhenEmpty(directory: string): void {
-  const untilMs = performance.now() + 5_000;
-  for (;;) {
-    try {
-      rmdirSync(directory);
-      return;
-    } catch (error) {
-      if (performance.now() > untilMs) throw error;
-      Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, 10);
-    }
-  }
-}
-
-export function ownCgroup(controller: 'memory' | 'blkio'): { readonly own: string; readonly isV2: boolean } {
-  const lines = readFileSync('/proc/self/cgroup', 'utf8');
-  const v1 = new RegExp(String.raw`^\d+:${controller}:(.*)$`, 'm').exec(lines)?.[1];
-  if (v1 !== undefined) return { own: join('/sys/fs/cgroup', controller, v1), isV2: false };
-  return { own: join('/sys/fs/cgroup', /^0::(.*)$/m.exec(lines)?.[1] ?? ''), isV2: true };
 }

@@ -5,7 +5,7 @@ import { aboveZero, positive } from '../runner/flags.ts';
 import { measureAll, sendUntil } from '../runner/load.ts';
 import { print, printTable, type Row, tablePrinter } from '../runner/report.ts';
 import { Samples } from '../runner/rounds.ts';
-import { outageOf } from './outage.ts';
+import { outageOf, timelineOf } from './outage.ts';
 import { type StoreOptions, storesOf, withStoreOptions } from './stores.ts';
 import type { Target, Victim, Writer } from './target.ts';
 import { untilCompiled } from './warm-up.ts';
@@ -14,7 +14,7 @@ type Options = StoreOptions &
   Record<'rate' | 'seconds' | 'warmUp' | 'rounds', number> & { fault?: Fault; process?: string };
 type Fault = (typeof FAULTS)[number];
 type Writers = readonly (readonly [client: string, write: Writer])[];
-type Turn = ReturnType<typeof outageOf> & { readonly name: string };
+type Turn = ReturnType<typeof outageOf> & { readonly name: string; readonly timeline: readonly number[] };
 
 const FAULTS = ['frozen', 'killed'] as const;
 const VALUE = randomBytes(256);
@@ -38,23 +38,7 @@ export const preset = withStoreOptions(new Command('bench:gap'))
   .addOption(new Option('--fault <fault>', 'only this fault').choices(FAULTS))
   .option('--process <kind>', 'only processes of this kind, such as node or "NATS server"')
   .action(async (options: Options) => {
-    const printRow = tablePrinter(48);
-    const [gaps, slowest] = [new Samples(), new Samples()];
-    for (const start of storesOf(options, 1, 'faults')) {
-      await using target = await start();
-      const writers = Object.entries(target.writers());
-      await untilCompiled(target, async () => {
-        for (const [, write] of writers)
-          await measureAll({ clients: 16, operations: options.warmUp, run: () => untilAcknowledged(write) });
-      });
-      for (let round = 0; round < options.rounds; round++) {
-        const turns = await disruptInTurn(target, writers, options, printRow);
-        for (const [name, ofKind] of Map.groupBy(turns, (turn) => turn.name)) {
-          gaps.add(name, Math.max(...ofKind.map(({ gapMs }) => gapMs)));
-          slowest.add(name, Math.max(...ofKind.map(({ slowestMs }) => slowestMs)));
-        }
-      }
-    }
+    const { gaps, slowest } = await measureGaps(options);
     if (gaps.size === 0) return;
     printTable(
       'The longest time without an acknowledged write, and the slowest write: the median and the range of the rounds.\n' +
@@ -66,6 +50,32 @@ export const preset = withStoreOptions(new Command('bench:gap'))
       })),
     );
   });
+
+/** Each name is a store, a kind of process, a fault and a client. Its timeline is that of the slowest write of all rounds. */
+export async function measureGaps(
+  options: Options,
+): Promise<Record<'gaps' | 'slowest' | 'timelines', Samples>> {
+  const printRow = tablePrinter(48);
+  const [gaps, slowest, timelines] = [new Samples(), new Samples(), new Samples()];
+  for (const start of storesOf(options, 1, 'faults')) {
+    await using target = await start();
+    const writers = Object.entries(target.writers());
+    await untilCompiled(target, async () => {
+      for (const [, write] of writers)
+        await measureAll({ clients: 16, operations: options.warmUp, run: () => untilAcknowledged(write) });
+    });
+    for (let round = 0; round < options.rounds; round++) {
+      const turns = await disruptInTurn(target, writers, options, printRow);
+      for (const [name, ofKind] of Map.groupBy(turns, (turn) => turn.name)) {
+        gaps.add(name, Math.max(...ofKind.map(({ gapMs }) => gapMs)));
+        slowest.add(name, Math.max(...ofKind.map(({ slowestMs }) => slowestMs)));
+        const worst = ofKind.find(({ slowestMs }) => slowestMs === Math.max(...(slowest.get(name) ?? [])));
+        if (worst !== undefined) timelines.set(name, [...worst.timeline]);
+      }
+    }
+  }
+  return { gaps, slowest, timelines };
+}
 
 /** Gives each chosen process each chosen fault, and returns what each client saw. */
 async function disruptInTurn(
@@ -82,10 +92,10 @@ async function disruptInTurn(
       await target.untilHealthy();
       await target.compact?.();
       const outages = await disrupt(await choose(), fault, writers, options);
-      for (const { client, gapMs, slowestMs, errors } of outages) {
+      for (const { client, gapMs, slowestMs, timeline, errors } of outages) {
         const name = `${target.name} ${kind} ${fault}, ${client} client`;
         printRow({ fault: name, 'gap, ms': gapMs, 'slowest write, ms': slowestMs, errors });
-        turns.push({ name, gapMs, slowestMs });
+        turns.push({ name, gapMs, slowestMs, timeline });
       }
     }
   return turns;
@@ -117,7 +127,8 @@ async function disrupt(victim: Victim, fault: Fault, writers: Writers, { rate, s
       return acknowledged;
     };
     const writes = await sendUntil(lasted, () => 1000 / rate, send);
-    return { client, errors, ...outageOf(writes, ...(await lasted)) };
+    const [faultMs, healedMs] = await lasted;
+    return { client, errors, timeline: timelineOf(writes, faultMs), ...outageOf(writes, faultMs, healedMs) };
   });
   return (await Promise.all([Promise.all(outages), repair()]))[0];
 }

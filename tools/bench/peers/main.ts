@@ -3,7 +3,7 @@ import { peakMiB } from '../runner/cpu.ts';
 import { positive } from '../runner/flags.ts';
 import { measureAndPrint } from '../runner/load.ts';
 import { print, printTable, type Row } from '../runner/report.ts';
-import { inTurn, runRounds, type Samples } from '../runner/rounds.ts';
+import { inTurn, runRounds, Samples } from '../runner/rounds.ts';
 import { measureOnVolumes, VOLUME_NAMES, type VolumeOptions, withVolumeOptions } from '../volume/main.ts';
 import { atomicLoadsOf, atomicWorkloadsOf } from './atomic-workloads.ts';
 import { BUSY_REBUILD_ROW, busyRebuild, REBUILD_ROWS, rebuild } from './rebuild.ts';
@@ -15,6 +15,13 @@ import { loadsOf, type Sizes, smallLoadOf, type Workload, workloadsOf } from './
 
 type Options = Sizes & VolumeOptions;
 type Stores = ReturnType<typeof storesOf>;
+type Rounds = Sizes & Pick<Options, 'rounds'>;
+
+/** The rows to print, and the figures of each round under the names of their store and workload. */
+interface Results {
+  readonly rows: readonly Row[];
+  readonly samples: Samples;
+}
 
 /** Atomic keys are loaded only after the rounds on plain keys, which thus compare stores of equal size. */
 const STAGES = [
@@ -46,14 +53,14 @@ export const preset = withVolumeOptions(withStoreOptions(new Command('bench')))
     const misplaced = only?.find((name) => !(volume === undefined ? CPU_NAMES : VOLUME_NAMES).includes(name));
     if (misplaced)
       command.error(`error: the workload ${misplaced} runs only ${volume ? 'without' : 'with'} --volume`);
-    if (volume !== undefined) return await measureOnVolumes(volume, options);
+    if (volume !== undefined) return void (await measureOnVolumes(volume, options));
     const stores = storesOf(options, options.clients, 'load');
     const isChosen = (name: string) => options.only?.includes(name) ?? true;
     const costs = [
-      ...(NAMES.some(isChosen) ? await measureRequests(stores, isChosen, options) : []),
+      ...(NAMES.some(isChosen) ? (await measureRequests(stores, isChosen, options)).rows : []),
       ...(['rebuild', 'busy-rebuild'].some(isChosen) ? await measureRebuilds(stores, isChosen, options) : []),
     ];
-    const watches = WATCH_NAMES.some(isChosen) ? await measureWatches(stores, isChosen, options) : [];
+    const watches = WATCH_NAMES.some(isChosen) ? (await measureWatches(stores, isChosen, options)).rows : [];
     if (costs.length > 0)
       printTable(
         'Server CPU per operation, latency or rate: the median of the rounds, and the median ratio within a round.\n' +
@@ -73,14 +80,14 @@ async function startAll(stores: Stores, running: AsyncDisposableStack): Promise<
   return targets;
 }
 
-async function measureRequests(
+export async function measureRequests(
   stores: Stores,
   isChosen: (name: string) => boolean,
-  options: Options,
-): Promise<readonly Row[]> {
+  options: Rounds,
+): Promise<Results> {
   await using running = new AsyncDisposableStack();
   const targets = await startAll(stores, running);
-  const summary: Row[] = [];
+  const [rows, samples]: [Row[], Samples] = [[], new Samples()];
   for (const stage of STAGES) {
     const workloads = stage.workloadsOf(options).filter(({ name }) => isChosen(name));
     if (workloads.length === 0) continue;
@@ -89,12 +96,12 @@ async function measureRequests(
       for (const load of stage.loadsOf(options, target))
         await measureAndPrint(`${target.name} ${load.name}`, target.servers, load);
     for (const target of targets) await warmUp(target, workloads);
-    const samples = await compete(targets, workloads, options.rounds);
-    summary.push(...workloads.map((workload) => summaryOf(workload, targets, samples)));
+    samples.include(await compete(targets, workloads, options.rounds));
+    rows.push(...workloads.map((workload) => summaryOf(workload, targets, samples)));
   }
   for (const [role, pids] of targets.flatMap(({ servers }) => Object.entries(servers)))
     print(`${role}: peak ${Math.max(...pids.map(peakMiB)).toFixed(0)} MiB`);
-  return summary;
+  return { rows, samples };
 }
 
 /** Uses new stores, so that each holds the same keys and nothing else. */
@@ -123,11 +130,11 @@ async function measureRebuilds(
 }
 
 /** Uses new stores, and drops a first round in which Circlet's code is compiled. */
-async function measureWatches(
+export async function measureWatches(
   stores: Stores,
   isChosen: (name: string) => boolean,
-  options: Options,
-): Promise<readonly Row[]> {
+  options: Rounds,
+): Promise<Results> {
   await using running = new AsyncDisposableStack();
   const targets = (await startAll(stores, running)).filter(({ watches }) => watches !== undefined);
   const titles = new Set<string>();
@@ -144,7 +151,7 @@ async function measureWatches(
         }
   };
   const samples = await runRounds(options.rounds, play, 1);
-  return [...titles].map((title) => {
+  const rows = [...titles].map((title) => {
     const cell = (name: string) =>
       samples.has(`${name} ${title}`) ? samples.median(`${name} ${title}`).toFixed(2) : '';
     const isPositive = (name: string) => samples.get(`${name} ${title}`)?.every((figure) => figure > 0);
@@ -156,6 +163,7 @@ async function measureWatches(
     ]);
     return { figure: title, circlet: cell('circlet'), ...Object.fromEntries(peers) };
   });
+  return { rows, samples };
 }
 
 /** Runs each workload once, and on a JVM until it is compiled. */
@@ -183,6 +191,8 @@ function compete(
         await target.compact?.();
         const result = await measureAndPrint(name, target.servers, phase);
         samples.add(name, result[workload.metric]);
+        for (const [role, us] of Object.entries(result.cpuUsByRole))
+          samples.add(`${name}, CPU of ${role}`, us);
       }
   });
 }

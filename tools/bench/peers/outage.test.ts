@@ -1,5 +1,5 @@
 import { expect, it } from 'vitest';
-import { outageOf } from './outage.ts';
+import { outageOf, timelineOf } from './outage.ts';
 
 const writes = (...times: (readonly [number, number])[]) =>
   times.map(([sentMs, doneMs]) => ({ sentMs, doneMs }));
@@ -11,4 +11,9 @@ it('a write that hangs while others succeed is the slowest write, but no gap', (
 
 it('a store that acknowledges nothing until the fault ends has a gap as long as the fault', () => {
   expect(outageOf(writes([0, 90], [150, 205], [160, 230]), 100, 200)).toEqual({ gapMs: 100, slowestMs: 70 });
+});
+
+it('a timeline has the slowest write of each step, by the time at which it was sent', () => {
+  const timeline = timelineOf(writes([1_950, 1_952], [2_000, 2_500], [2_090, 2_100], [2_100, 2_400]), 2_000);
+  expect(timeline.slice(8, 13)).toEqual([0, 2, 500, 300, 0]);
 });

@@ -4,6 +4,18 @@ export interface Write {
   readonly doneMs: number;
 }
 
+/** A timeline has one figure for each `stepMs`, and its times count from the fault. */
+export const TIMELINE = { fromMs: -1_000, toMs: 3_000, stepMs: 100 } as const;
+
+/** Returns the latency of the slowest write that was sent in each step of the timeline, or 0 if none was. */
+export function timelineOf(writes: readonly Write[], faultMs: number): readonly number[] {
+  const { fromMs, toMs, stepMs } = TIMELINE;
+  const steps = Map.groupBy(writes, ({ sentMs }) => Math.floor((sentMs - faultMs - fromMs) / stepMs));
+  return Array.from({ length: (toMs - fromMs) / stepMs }, (_, step) =>
+    Math.max(0, ...(steps.get(step) ?? []).map(({ sentMs, doneMs }) => doneMs - sentMs)),
+  );
+}
+
 /**
  * Returns the longest time without any acknowledgement while the fault lasted, and the longest that one of the
  * writes took which the fault could affect.

@@ -19,18 +19,18 @@ export async function begin(cluster: BenchCluster, node: string): Promise<void> 
     await supervisor.start(node);
   } else {
     await supervisor.addStorage(node);
-    const [headers, body] = [
-      { 'content-type': 'application/json' },
-      JSON.stringify({ verb: 'join', names: [node] }),
-    ];
-    const post = (path: string) =>
-      clientAt(adminOf(cluster)).request({ method: 'POST', path, headers, body, timeoutMs: 25_000 });
-    await untilSucceeds('the join is committed', async () => {
-      const plan = JSON.parse(Buffer.from((await post('/v1/changes')).body).toString()) as { digest: string };
-      await post(`/v1/changes/${plan.digest}`);
-    });
+    await untilSucceeds('the join is committed', () => commitJoin(cluster, [node]));
   }
   await until('the transfer begins', () => isTransferring(cluster), 60_000);
+}
+
+/** Plans the join of running nodes, and commits that plan. */
+export async function commitJoin(cluster: BenchCluster, names: readonly string[]): Promise<void> {
+  const [headers, body] = [{ 'content-type': 'application/json' }, JSON.stringify({ verb: 'join', names })];
+  const post = (path: string) =>
+    clientAt(adminOf(cluster)).request({ method: 'POST', path, headers, body, timeoutMs: 25_000 });
+  const plan = JSON.parse(Buffer.from((await post('/v1/changes')).body).toString()) as { digest: string };
+  await post(`/v1/changes/${plan.digest}`);
 }
 
 /** Starts the victim's first backup. Returns a check of whether it is done. */

@@ -122,9 +122,7 @@ export class BenchCluster {
   ): Promise<void> {
     await this.http.close();
     await this.local.restart(settings);
-    // A pool searches its connections one by one for each request, so many connections take several pools.
-    const urls = Array.from({ length: Math.ceil(connections / 256) }, () => this.local.urls).flat();
-    this.http = new Client(urls, connections, credentials);
+    this.http = new Client(this.local.urls, connections, credentials);
   }
 
   async untilIdle(): Promise<void> {

@@ -165,6 +165,11 @@ export function expectStatus(response: BenchResponse, ...expected: readonly numb
   throw new Error(`status ${response.status}: ${response.body.toString('utf8', 0, 500)}`);
 }
 
+/** Returns the HTTP status of an error of `expectStatus`, or else the code of a driver's error. */
+export function statusOf({ message, code }: Error & { readonly code?: string | number }): string {
+  return /^status (\d+)/.exec(message)?.[1] ?? (code === undefined ? message.slice(0, 40) : `code ${code}`);
+}
+
 /** With `ca`, a client uses HTTPS. */
 export type Credentials = Readonly<Record<'ca' | 'token', string | undefined>>;
 
@@ -173,7 +178,9 @@ export class Client {
   private readonly pools: readonly Pool[];
   private readonly authorization: string | undefined;
 
-  constructor(urls: readonly string[], connections: number, credentials?: Credentials) {
+  constructor(servers: readonly string[], connections: number, credentials?: Credentials) {
+    // A pool searches its connections one by one for each request, so many connections take several pools.
+    const urls = Array.from({ length: Math.ceil(connections / 256) }, () => servers).flat();
     const { ca, token } = credentials ?? {};
     const options = { connections: Math.ceil(connections / urls.length), pipelining: 1 };
     this.pools = urls.map((url) =>

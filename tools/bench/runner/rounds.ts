@@ -6,6 +6,12 @@ export class Samples extends Map<string, number[]> {
     this.set(name, [...(this.get(name) ?? []), figure]);
   }
 
+  /** Takes over the figures of `other`, with `prefix` before each name. */
+  include(other: Samples, prefix = ''): this {
+    for (const [name, figures] of other) this.set(prefix + name, figures);
+    return this;
+  }
+
   median(name: string): number {
     return median(this.get(name) ?? []);
   }

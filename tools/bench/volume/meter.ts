@@ -4,9 +4,9 @@ import { must } from '@circlet/shared/assert.ts';
 import type { Target } from '../peers/target.ts';
 import { untilCompiled } from '../peers/warm-up.ts';
 import { cpuUs } from '../runner/cpu.ts';
-import { measure, type Phase, poissonGapMs, sendUntil } from '../runner/load.ts';
+import { measure, type Phase, poissonGapMs, sendUntil, statusOf } from '../runner/load.ts';
 import { print } from '../runner/report.ts';
-import { runRounds } from '../runner/rounds.ts';
+import { runRounds, Samples } from '../runner/rounds.ts';
 import { quantile } from '../runner/statistics.ts';
 import type { Volumes } from './volumes.ts';
 
@@ -44,6 +44,8 @@ export class Meter {
   readonly settings: Settings;
   readonly volumes: Volumes;
   readonly value: Buffer;
+  /** The figures of all calls of `rounds`, each under the store's name, the title and its own name. */
+  readonly samples = new Samples();
 
   constructor(target: Target, settings: Settings, volumes: Volumes) {
     this.target = target;
@@ -81,7 +83,8 @@ export class Meter {
       outcomes.push(outcome);
       for (const [name, figure] of Object.entries(outcome.figures)) ofRounds.add(name, figure);
     });
-    const cells = [...samples.keys()].map((name) => `${name} ${samples.spread(name)}`);
+    this.samples.include(samples, `${this.target.name} ${title} `);
+    const cells = [...samples.keys()].map((name) => `${name} ${samples.spread(name, 1)}`);
     if (outcomes.length > 1) this.print('  median (range)', ...cells);
     return must(outcomes.at(-1), 'there is a round');
   }
@@ -121,13 +124,14 @@ export class Meter {
     const costsUs = servers.map(([, pids], i) => (cpuUs(pids) - (cpuBeforeUs[i] ?? 0)) / Math.max(1, served));
     const costUs = costsUs.reduce((sum, us) => sum + us, 0);
     const byRole = servers.map(([role], i) => `${role} ${costsUs[i]?.toFixed(0)}`);
+    const diskOps = (this.volumes.operations - before) / Math.max(1, served);
     const statuses = Object.entries(failed).map(([status, each]) => `${each?.length} × ${status}`);
     this.print(
       title,
       `${rate}/s`.padStart(7),
       `put ${percentiles(put)}`,
       `get ${percentiles(get)}`,
-      `${((this.volumes.operations - before) / Math.max(1, served)).toFixed(2)} disk ops`,
+      `${diskOps.toFixed(2)} disk ops`,
       `${costUs.toFixed(0)} µs CPU (${byRole.join(', ')})`,
       `${served} served in ${((performance.now() - beganMs) / 1000).toFixed(1)} s`,
       `failed: ${statuses.join(', ') || 'none'}`,
@@ -139,6 +143,8 @@ export class Meter {
       'get p50': quantile(get, 0.5),
       'get p99': p99Ms.get,
       'µs CPU': costUs,
+      'disk ops': diskOps,
+      failed: sent - served,
     };
     return { p99Ms, failures: sent - served, figures };
   }
@@ -151,9 +157,4 @@ export class Meter {
 export function percentiles(latencies: readonly number[]): string {
   const cells = [0.5, 0.99, 0.999].map((fraction) => quantile(latencies, fraction).toFixed(1));
   return (latencies.length === 0 ? '-' : cells.join(' / ')).padEnd(21);
-}
-
-/** The HTTP status, or else the code of a driver's error. */
-function statusOf({ message, code }: Error & { readonly code?: string | number }): string {
-  return /^status (\d+)/.exec(message)?.[1] ?? (code === undefined ? message.slice(0, 40) : `code ${code}`);
 }

@@ -1,0 +1,118 @@
+import { execFile } from 'node:child_process';
+import { randomBytes } from 'node:crypto';
+import { join } from 'node:path';
+import { setTimeout } from 'node:timers/promises';
+import { promisify } from 'node:util';
+import { must } from '@circlet/shared/assert.ts';
+import type { Target } from '../peers/target.ts';
+import type { BenchCluster } from '../runner/cluster.ts';
+import { measureAll } from '../runner/load.ts';
+import { print } from '../runner/report.ts';
+import { Samples } from '../runner/rounds.ts';
+import { Clients, IdleKeys, type Send } from './clients.ts';
+import { type Limit, limitsOf } from './small-machines.ts';
+
+export const KINDS = ['put', 'get', 'atomic'] as const;
+
+export interface ThroughputOptions {
+  readonly limits: readonly Limit[];
+  readonly rounds: number;
+  readonly seconds: number;
+}
+
+interface Workload {
+  readonly count: number;
+  readonly keys: IdleKeys;
+  readonly send: Send;
+}
+
+const KEYS_PER_NODE = 2_000;
+const ATOMIC_KEYS_PER_NODE = 1_000;
+const CLIENTS_PER_NODE = 32;
+/** More than any of the clusters can serve within the timeout, and than a coordinator admits. */
+export const OVERLOAD_CLIENTS = 2_500;
+const RAMP_MS = 2_000;
+const OVERLOAD_MS = 8_000;
+const EVICT_EVERY_MS = 250;
+
+/**
+ * Measures how many requests a second a store takes while each of its `nodes` has a small machine. Keys, clients and
+ * the warm-up are in proportion to the nodes, so each node has the same work in every size.
+ */
+export async function measureThroughput(
+  target: Target,
+  nodes: number,
+  { limits, rounds, seconds }: ThroughputOptions,
+): Promise<Samples> {
+  const { cluster } = target;
+  const workloads = workloadsOf(target, nodes);
+  print(`${target.name}, ${nodes} nodes: loading and warming up`);
+  for (const { count, send } of [workloads.put, workloads.atomic, ...Object.values(workloads)])
+    await measureAll({ clients: 64, operations: count, run: send });
+
+  const samples = new Samples();
+  for (const limit of limits)
+    for (const kind of KINDS) {
+      const readsDisk = limit.kind === 'iops' && kind === 'get';
+      // etcd maps its whole file into memory.
+      if (readsDisk && cluster === undefined) continue;
+      const name = `${target.name} ${nodes} ${limit.kind} ${kind}`;
+      const { keys, send } = workloads[kind];
+      await target.compact?.();
+      await cluster?.untilIdle();
+      using machines = limitsOf(limit);
+      machines.attach(cluster?.servers.storage ?? Object.values(target.servers).flat());
+      await using _ = readsDisk && cluster ? keepOutOfPageCache(cluster) : undefined;
+
+      const clients = new Clients(CLIENTS_PER_NODE * nodes, keys, send);
+      await setTimeout(RAMP_MS);
+      for (let round = 0; round < rounds; round++)
+        samples.add(name, (await clients.during(setTimeout(1_000 * seconds))).perSecond);
+      const failures = [...(await clients.stop())];
+      print(`${name}: ${samples.spread(name)} a second`);
+
+      if (cluster !== undefined && kind === 'put') {
+        const flood = new Clients(OVERLOAD_CLIENTS, keys, send);
+        const { perSecond, refused } = await flood.during(setTimeout(OVERLOAD_MS));
+        failures.push(...(await flood.stop()));
+        samples.add(`${name} overloaded`, perSecond);
+        samples.add(`${name} refused`, refused);
+        print(`${name}, overloaded: ${perSecond.toFixed(0)} a second, and ${refused} × 429`);
+      }
+      samples.add(`${name} failed`, failures.length);
+      if (failures.length > 0) print(`${name}: ${failures.length} × ${[...new Set(failures)].join(' or ')}`);
+    }
+  return samples;
+}
+
+function workloadsOf(target: Target, nodes: number): Readonly<Record<(typeof KINDS)[number], Workload>> {
+  const atomic = must(target.atomic, 'the store has atomic keys');
+  const workloadOf = (perNode: number, send: Send): Workload => {
+    const count = perNode * nodes;
+    return { count, keys: new IdleKeys(count), send };
+  };
+  return {
+    put: workloadOf(KEYS_PER_NODE, (client, key) => target.put(client, key, randomBytes(256))),
+    get: workloadOf(KEYS_PER_NODE, (client, key) => target.get(client, key)),
+    atomic: workloadOf(ATOMIC_KEYS_PER_NODE, (client, key) =>
+      atomic.compareAndSet(client, key, randomBytes(256)),
+    ),
+  };
+}
+
+/** Makes the nodes read from their disks, as if their stores were far larger than the memory. */
+function keepOutOfPageCache({ local }: BenchCluster): AsyncDisposable {
+  const files = local.layout.storage.map(({ dataDir }) => join(dataDir, 'store.sqlite'));
+  const evict = 'for file; do dd if="$file" iflag=nocache count=0 status=none || exit; done';
+  const stop = new AbortController();
+  const evicting = (async () => {
+    for (; !stop.signal.aborted; await setTimeout(EVICT_EVERY_MS))
+      await promisify(execFile)('sh', ['-c', evict, 'sh', ...files]);
+  })();
+  return {
+    [Symbol.asyncDispose]() {
+      stop.abort();
+      return evicting;
+    },
+  };
+}
