@@ -2051,7 +2051,7 @@ spec:
         env:
         - name: TMPDIR
           value: /scratch
-        image: registry.example.org/circlet-coordinator:0.4.0
+        image: registry.example.org/circlet-coordinator:0.5.0
         name: circlet
         resources:
           limits:
@@ -2152,7 +2152,7 @@ spec:
             name: circlet-defaults-7ht56f7h46
         - configMapRef:
             name: circlet-fc64ggd62m
-        image: registry.example.org/circlet-coordinator:0.4.0
+        image: registry.example.org/circlet-coordinator:0.5.0
         lifecycle:
           preStop:
             sleep:
@@ -2531,7 +2531,7 @@ spec:
             name: circlet-defaults-7ht56f7h46
         - configMapRef:
             name: circlet-fc64ggd62m
-        image: registry.example.org/circlet-storage:0.4.0
+        image: registry.example.org/circlet-storage:0.5.0
         lifecycle:
           preStop:
             exec:
@@ -2635,7 +2635,7 @@ spec:
           secretRef:
             name: circlet-restore-s3
             optional: true
-        image: registry.example.org/circlet-storage:0.4.0
+        image: registry.example.org/circlet-storage:0.5.0
         name: restore
         resources:
           limits:
@@ -2762,7 +2762,7 @@ spec:
               value: /secrets/operator/token
             - name: NODE_EXTRA_CA_CERTS
               value: /secrets/https/ca.crt
-            image: registry.example.org/circlet-coordinator:0.4.0
+            image: registry.example.org/circlet-coordinator:0.5.0
             name: circlet
             resources:
               limits:
