@@ -29,7 +29,7 @@ export function filesOf(page: string, run: Run, sections: readonly Section[]): R
 
 /** Throws unless the page has exactly one place for each table. */
 export function withTables(page: string, tables: Readonly<Record<string, string>>): string {
-  const places = Array.from(page.matchAll(TABLE), ([, name]) => name);
+  const places = Array.from(page.matchAll(TABLE), ([, name = '']) => name);
   const [found, wanted] = [places, Object.keys(tables)].map((names) => names.toSorted().join(', '));
   if (found !== wanted)
     throw new Error(`the page has places for the tables ${found}, but the run has ${wanted}`);

@@ -57,11 +57,14 @@ export function readRun(file: string): Run | undefined {
   return existsSync(file) ? (JSON.parse(readFileSync(file, 'utf8')) as Run) : undefined;
 }
 
+const shortened = (_: string, value: unknown) =>
+  typeof value === 'number' ? Number(value.toPrecision(5)) : value;
+
 /** An interruption leaves the old file or the new one. */
 export function saveRun(file: string, run: Run): void {
-  const short = (_: string, value: unknown) =>
-    typeof value === 'number' ? Number(value.toPrecision(5)) : value;
-  const json = JSON.stringify(run, short, 2).replaceAll(/\[[^\]]*\]/g, (list) => list.replaceAll(/\s/g, ''));
+  const json = JSON.stringify(run, shortened, 2).replaceAll(/\[[^\]]*\]/g, (list) =>
+    list.replaceAll(/\s/g, ''),
+  );
   writeFileSync(`${file}.new`, `${json}\n`);
   renameSync(`${file}.new`, file);
 }

@@ -53,7 +53,10 @@ export const preset = withVolumeOptions(withStoreOptions(new Command('bench')))
     const misplaced = only?.find((name) => !(volume === undefined ? CPU_NAMES : VOLUME_NAMES).includes(name));
     if (misplaced)
       command.error(`error: the workload ${misplaced} runs only ${volume ? 'without' : 'with'} --volume`);
-    if (volume !== undefined) return void (await measureOnVolumes(volume, options));
+    if (volume !== undefined) {
+      await measureOnVolumes(volume, options);
+      return;
+    }
     const stores = storesOf(options, options.clients, 'load');
     const isChosen = (name: string) => options.only?.includes(name) ?? true;
     const costs = [

@@ -5,7 +5,7 @@ export interface Write {
 }
 
 /** A timeline has one figure for each `stepMs`, and its times count from the fault. */
-export const TIMELINE = { fromMs: -1_000, toMs: 3_000, stepMs: 100 } as const;
+export const TIMELINE = { fromMs: -1_000, toMs: 2_000, stepMs: 100 } as const;
 
 /** Returns the latency of the slowest write that was sent in each step of the timeline, or 0 if none was. */
 export function timelineOf(writes: readonly Write[], faultMs: number): readonly number[] {

@@ -12,13 +12,18 @@ import { Samples } from '../runner/rounds.ts';
 import { Clients, IdleKeys, type Send } from './clients.ts';
 import { type Limit, limitsOf } from './small-machines.ts';
 
-export const KINDS = ['put', 'get', 'atomic'] as const;
+type Kind = 'put' | 'get' | 'atomic';
 
-export interface ThroughputOptions {
-  readonly limits: readonly Limit[];
-  readonly rounds: number;
+/** One kind of request under one limit. */
+export interface Case {
+  readonly limit: Limit;
+  readonly kind: Kind;
+  /** The length of a round. */
   readonly seconds: number;
 }
+
+export const nameOf = (store: string, nodes: number, { limit, kind }: Case): string =>
+  `${store} ${nodes} ${limit.kind} ${kind}`;
 
 interface Workload {
   readonly count: number;
@@ -31,7 +36,7 @@ const ATOMIC_KEYS_PER_NODE = 1_000;
 const CLIENTS_PER_NODE = 32;
 /** More than any of the clusters can serve within the timeout, and than a coordinator admits. */
 export const OVERLOAD_CLIENTS = 2_500;
-const RAMP_MS = 2_000;
+const ROUNDS = 3;
 const OVERLOAD_MS = 8_000;
 const EVICT_EVERY_MS = 250;
 
@@ -42,7 +47,7 @@ const EVICT_EVERY_MS = 250;
 export async function measureThroughput(
   target: Target,
   nodes: number,
-  { limits, rounds, seconds }: ThroughputOptions,
+  cases: readonly Case[],
 ): Promise<Samples> {
   const { cluster } = target;
   const workloads = workloadsOf(target, nodes);
@@ -51,41 +56,41 @@ export async function measureThroughput(
     await measureAll({ clients: 64, operations: count, run: send });
 
   const samples = new Samples();
-  for (const limit of limits)
-    for (const kind of KINDS) {
-      const readsDisk = limit.kind === 'iops' && kind === 'get';
-      // etcd maps its whole file into memory.
-      if (readsDisk && cluster === undefined) continue;
-      const name = `${target.name} ${nodes} ${limit.kind} ${kind}`;
-      const { keys, send } = workloads[kind];
-      await target.compact?.();
-      await cluster?.untilIdle();
-      using machines = limitsOf(limit);
-      machines.attach(cluster?.servers.storage ?? Object.values(target.servers).flat());
-      await using _ = readsDisk && cluster ? keepOutOfPageCache(cluster) : undefined;
+  for (const each of cases) {
+    const { limit, kind, seconds } = each;
+    const readsDisk = limit.kind === 'iops' && kind === 'get';
+    // etcd maps its whole file into memory.
+    if (readsDisk && cluster === undefined) continue;
+    const name = nameOf(target.name, nodes, each);
+    const { keys, send } = workloads[kind];
+    await target.compact?.();
+    await cluster?.untilIdle();
+    using machines = limitsOf(limit);
+    machines.attach(cluster?.servers.storage ?? Object.values(target.servers).flat());
+    await using _ = readsDisk && cluster ? keepOutOfPageCache(cluster) : undefined;
 
-      const clients = new Clients(CLIENTS_PER_NODE * nodes, keys, send);
-      await setTimeout(RAMP_MS);
-      for (let round = 0; round < rounds; round++)
-        samples.add(name, (await clients.during(setTimeout(1_000 * seconds))).perSecond);
-      const failures = [...(await clients.stop())];
-      print(`${name}: ${samples.spread(name)} a second`);
+    const clients = new Clients(CLIENTS_PER_NODE * nodes, keys, send);
+    await setTimeout(700 * seconds);
+    for (let round = 0; round < ROUNDS; round++)
+      samples.add(name, (await clients.during(setTimeout(1_000 * seconds))).perSecond);
+    const failures = [...(await clients.stop())];
+    print(`${name}: ${samples.spread(name)} a second`);
 
-      if (cluster !== undefined && kind === 'put') {
-        const flood = new Clients(OVERLOAD_CLIENTS, keys, send);
-        const { perSecond, refused } = await flood.during(setTimeout(OVERLOAD_MS));
-        failures.push(...(await flood.stop()));
-        samples.add(`${name} overloaded`, perSecond);
-        samples.add(`${name} refused`, refused);
-        print(`${name}, overloaded: ${perSecond.toFixed(0)} a second, and ${refused} × 429`);
-      }
-      samples.add(`${name} failed`, failures.length);
-      if (failures.length > 0) print(`${name}: ${failures.length} × ${[...new Set(failures)].join(' or ')}`);
+    if (cluster !== undefined && kind === 'put') {
+      const flood = new Clients(OVERLOAD_CLIENTS, keys, send);
+      const { perSecond, refused } = await flood.during(setTimeout(OVERLOAD_MS));
+      failures.push(...(await flood.stop()));
+      samples.add(`${name} overloaded`, perSecond);
+      samples.add(`${name} refused`, refused);
+      print(`${name}, overloaded: ${perSecond.toFixed(0)} a second, and ${refused} × 429`);
     }
+    samples.add(`${name} failed`, failures.length);
+    if (failures.length > 0) print(`${name}: ${failures.length} × ${[...new Set(failures)].join(' or ')}`);
+  }
   return samples;
 }
 
-function workloadsOf(target: Target, nodes: number): Readonly<Record<(typeof KINDS)[number], Workload>> {
+function workloadsOf(target: Target, nodes: number): Readonly<Record<Kind, Workload>> {
   const atomic = must(target.atomic, 'the store has atomic keys');
   const workloadOf = (perNode: number, send: Send): Workload => {
     const count = perNode * nodes;

@@ -31,6 +31,9 @@ const CONTENDED: readonly Row[] = [
 ];
 const OPTIONS = { clients: 64, keys: 20_000, operations: 6_000, valueBytes: 256, rounds: 3 };
 
+const isChosen = (name: string) =>
+  [...COSTS, ...LONE, ...CONTENDED].some(([, workload]) => workload === name);
+
 const ratioToEtcd = (samples: Samples, [, workload, ofEtcd = workload]: Row) =>
   ratioOf(samples, `circlet ${workload}`, `etcd ${ofEtcd}`);
 
@@ -49,8 +52,6 @@ export const cost: Section = {
   name: 'cost',
 
   async measure() {
-    const isChosen = (name: string) =>
-      [...COSTS, ...LONE, ...CONTENDED].some(([, workload]) => workload === name);
     return (await measureRequests(storesOf({ etcd: true }, OPTIONS.clients, 'load'), isChosen, OPTIONS))
       .samples;
   },

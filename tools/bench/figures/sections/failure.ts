@@ -23,7 +23,7 @@ export const failure: Section = {
     const { gaps, slowest, timelines } = await measureGaps({
       etcd: true,
       rate: 100,
-      seconds: 3,
+      seconds: 2,
       warmUp: 3_000,
       rounds: 3,
     });
@@ -59,7 +59,7 @@ export const failure: Section = {
     ];
     return lineChart(
       'Latency of writes while a storage process is frozen',
-      { title: 'Seconds from the freeze until the write was sent', ticks: [-1, 0, 1, 2, 3] },
+      { title: 'Seconds from the freeze until the write was sent', ticks: [-1, -0.5, 0, 0.5, 1, 1.5, 2] },
       {
         title: 'Slowest write, in ms',
         ticks: ticksUpTo(Math.max(...lines.flatMap(({ points }) => points.map(([, ms]) => ms)))),

@@ -5,9 +5,9 @@ import { type Limit, startOnSmallMachines, titleOf } from '../../scaling/small-m
 import { counted, medianOf, rounded, sumOf } from '../cells.ts';
 import type { Section } from '../section.ts';
 
-const CLIENTS = 600;
+const CLIENTS = 1_500;
 const LIMITS: readonly Limit[] = [
-  { kind: 'iops', iops: 200 },
+  { kind: 'iops', iops: 500 },
   { kind: 'cpu', percent: 15 },
 ];
 
@@ -22,7 +22,7 @@ export const growth: Section = {
         limit.kind === 'iops' ? limit.iops : 3_000,
         CLIENTS,
       );
-      samples.include(await measureGrowth(cluster, { limit, keys: 20_000, clients: CLIENTS, seconds: 15 }));
+      samples.include(await measureGrowth(cluster, { limit, keys: 20_000, clients: CLIENTS, seconds: 10 }));
     }
     return samples;
   },

@@ -4,29 +4,33 @@ import { findProgram } from '../../../scripts/ensure-programs.ts';
 import { circletTarget } from '../../peers/circlet.ts';
 import { startEtcd } from '../../peers/etcd.ts';
 import { Samples } from '../../runner/rounds.ts';
-import { type Limit, startOnSmallMachines, titleOf } from '../../scaling/small-machines.ts';
-import { KINDS, measureThroughput, OVERLOAD_CLIENTS } from '../../scaling/throughput.ts';
+import { startOnSmallMachines, titleOf } from '../../scaling/small-machines.ts';
+import { type Case, measureThroughput, nameOf, OVERLOAD_CLIENTS } from '../../scaling/throughput.ts';
 import { counted, medianOf, rounded, sumOf } from '../cells.ts';
 import { type Bar, barChart } from '../chart.ts';
 import type { Section } from '../section.ts';
 
 const SIZES = [3, 6, 12];
 const IOPS = 200;
-/** Twelve nodes, their coordinator and the clients must fit on two cores. */
-const LIMITS: readonly Limit[] = [
-  { kind: 'iops', iops: IOPS },
-  { kind: 'cpu', percent: 4 },
+const DISK = { kind: 'iops', iops: IOPS } as const;
+/**
+ * The shares of a core are the largest at which twelve nodes, their coordinator and the clients fit on two cores. They come
+ * first, because a node that has met a slow disk reads through other threads for half a minute.
+ */
+const CASES: readonly Case[] = [
+  { limit: { kind: 'cpu', percent: 6 }, kind: 'put', seconds: 6 },
+  { limit: { kind: 'cpu', percent: 6 }, kind: 'atomic', seconds: 6 },
+  { limit: { kind: 'cpu', percent: 4 }, kind: 'get', seconds: 4 },
+  { limit: DISK, kind: 'put', seconds: 3 },
+  { limit: DISK, kind: 'atomic', seconds: 3 },
+  { limit: DISK, kind: 'get', seconds: 3 },
 ];
-const OPTIONS = { limits: LIMITS, rounds: 3, seconds: 4 };
-const TITLES = { put: 'puts', get: 'gets', atomic: 'atomic writes' };
 
-const CASES = LIMITS.flatMap((limit) =>
-  KINDS.map((kind) => ({
-    machine: titleOf(limit),
-    requests: limit.kind === 'iops' && kind === 'get' ? 'gets from disk' : TITLES[kind],
-    nameOf: (store: string, nodes: number) => `${store} ${nodes} ${limit.kind} ${kind}`,
-  })),
-);
+function requestsOf({ limit, kind }: Case): string {
+  return { put: 'puts', atomic: 'atomic writes', get: limit.kind === 'iops' ? 'gets from disk' : 'gets' }[
+    kind
+  ];
+}
 
 export const scaling: Section = {
   name: 'scaling',
@@ -38,38 +42,39 @@ export const scaling: Section = {
         'circlet',
         await startOnSmallMachines(nodes, IOPS, OVERLOAD_CLIENTS),
       );
-      samples.include(await measureThroughput(target, nodes, OPTIONS));
+      samples.include(await measureThroughput(target, nodes, CASES));
     }
     await using etcd = await startEtcd(must(findProgram('etcd'), 'etcd is installed'));
-    return samples.include(await measureThroughput(etcd, 3, OPTIONS));
+    return samples.include(await measureThroughput(etcd, 3, CASES));
   },
 
   tables: (samples) => ({
     scaling: markdownTable(
       ['Each node has', 'Requests a second', '3 nodes', '6 nodes', '12 nodes', '12 to 3', 'etcd, 3 members'],
-      CASES.map(({ machine, requests, nameOf }) => {
-        const rateOf = (nodes: number) => medianOf(samples, nameOf('circlet', nodes));
-        const etcd = samples.has(nameOf('etcd', 3)) ? rounded(medianOf(samples, nameOf('etcd', 3))) : '';
+      CASES.map((each) => {
+        const rateOf = (nodes: number) => medianOf(samples, nameOf('circlet', nodes, each));
+        const ofEtcd = nameOf('etcd', 3, each);
         return [
-          machine,
-          requests,
+          titleOf(each.limit),
+          requestsOf(each),
           ...SIZES.map((nodes) => rounded(rateOf(nodes))),
           `${rounded(rateOf(12) / rateOf(3))}×`,
-          etcd,
+          samples.has(ofEtcd) ? rounded(medianOf(samples, ofEtcd)) : '',
         ];
       }),
     ),
     saturation: markdownTable(
       ['Each node has', 'Nodes', 'Puts a second', 'Responses of 429', 'Other failures'],
-      LIMITS.flatMap((limit) =>
+      CASES.filter(({ kind }) => kind === 'put').flatMap((puts) =>
         SIZES.map((nodes) => {
-          const name = `circlet ${nodes} ${limit.kind}`;
+          const name = nameOf('circlet', nodes, puts);
+          const alike = CASES.filter(({ limit }) => limit.kind === puts.limit.kind);
           return [
-            titleOf(limit),
+            titleOf(puts.limit),
             `${nodes}`,
-            rounded(medianOf(samples, `${name} put overloaded`)),
-            counted(sumOf(samples, `${name} put refused`)),
-            counted(sumOf(samples, ...KINDS.map((kind) => `${name} ${kind} failed`))),
+            rounded(medianOf(samples, `${name} overloaded`)),
+            counted(sumOf(samples, `${name} refused`)),
+            counted(sumOf(samples, ...alike.map((each) => `${nameOf('circlet', nodes, each)} failed`))),
           ];
         }),
       ),
@@ -81,11 +86,11 @@ export const scaling: Section = {
       samples.has(name)
         ? [{ label, colour, value: medianOf(samples, name), text: rounded(medianOf(samples, name)) }]
         : [];
-    const panels = CASES.map(({ machine, requests, nameOf }) => ({
-      title: `${machine} each: ${requests}`,
+    const panels = CASES.map((each) => ({
+      title: `${titleOf(each.limit)} each: ${requestsOf(each)}`,
       bars: [
-        ...SIZES.flatMap((nodes) => barOf(nameOf('circlet', nodes), `${nodes} nodes`, 'blue')),
-        ...barOf(nameOf('etcd', 3), 'etcd, 3', 'amber'),
+        ...SIZES.flatMap((nodes) => barOf(nameOf('circlet', nodes, each), `${nodes} nodes`, 'blue')),
+        ...barOf(nameOf('etcd', 3, each), 'etcd, 3', 'amber'),
       ],
     }));
     return barChart('Requests a second, with a small machine for each node', panels, {
