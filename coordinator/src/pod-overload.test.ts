@@ -75,17 +75,18 @@ it('atomic requests share --requests-max with other requests, and a refused writ
 
 it('a request that waits for its key gives up its place when its client has gone', async () => {
   const { pod } = await rig(() => undefined, 1_000);
-  const get = (client?: Client) =>
-    pod.submit({ kind: 'get', key: KEY, quorum: QUORUM, atMs: 0, atLeast: undefined }, client);
-  for (let i = 0; i < 256; i++) void get();
+  const key = atomicKey(Buffer.from('b'), Buffer.from('k'));
+  const action = { kind: 'delete', condition: undefined, identity: undefined } as const;
+  const remove = (client?: Client) => pod.atomic({ key, action, atMs: 0, timeoutMs: 30_000 }, client);
+  for (let i = 0; i < 8; i++) void remove();
   const client = { caller: undefined, isDisconnected: false };
   const responses: unknown[] = [];
-  void get(client).then((response) => responses.push(response));
+  void remove(client).then(({ result }) => responses.push(result));
   await expect.poll(() => pod.admission.waiting).toBe(1);
   client.isDisconnected = true;
   await expect
     .poll(() => {
-      void get();
+      void remove();
       return responses;
     })
     .toMatchObject([{ failure: { code: 'overloaded', isKeyBusy: true } }]);
