@@ -9,7 +9,7 @@ import { currentSetup, readRun, resumed, saveRun } from './run.ts';
 import { SECTIONS } from './sections/index.ts';
 
 /** A run stays here until it has all sections, so that the page never mixes two runs. */
-const UNFINISHED = join(ROOT, 'tools/bench/figures/unfinished.json');
+const UNFINISHED = join(import.meta.dirname, 'unfinished.json');
 
 await new Command('docs:performance')
   .description(

@@ -7,8 +7,9 @@ import type { Run } from './run.ts';
 import type { Section } from './section.ts';
 
 export const PAGE = join(ROOT, 'docs/performance.md');
+const CHARTS = join(ROOT, 'docs/performance');
 /** The run that the page shows, with every round of every figure. */
-export const PUBLISHED = join(ROOT, 'docs/performance/run.json');
+export const PUBLISHED = join(CHARTS, 'run.json');
 
 /** `<!-- table: NAME -->` stands before a table that a run replaces. */
 const TABLE = /^<!-- table: ([\w-]+) -->\n(?:\n(?:\|.*\n)+)?/gm;
@@ -22,7 +23,7 @@ export function filesOf(page: string, run: Run, sections: readonly Section[]): R
       Object.entries(must(run.sections[section.name], `${section.name} was measured`)),
     );
     Object.assign(tables, section.tables(samples));
-    if (section.chart) files.set(join(ROOT, `docs/performance/${section.name}.svg`), section.chart(samples));
+    if (section.chart) files.set(join(CHARTS, `${section.name}.svg`), section.chart(samples));
   }
   return files.set(PAGE, withTables(page, tables));
 }
