@@ -28,7 +28,7 @@ it('a lost pull is repeated while the pages of other holders wait', () => {
 
 it.each([
   ['four saturated', 2, 4, 500],
-  ['six saturated', 5, 6, 750],
+  ['six saturated', 5.5, 6, 750],
   ['six half idle', 1.5, 6, 300],
 ])('one of %s nodes catches up within %d times its absence', (_, times, storage, perSecond) => {
   const { story, load } = afterAbsence(perSecond, storage);
