@@ -73,7 +73,7 @@ describe('beside a flood in another bucket', () => {
     quiet.send(put);
     story.world.run(1_000);
     expect(quiet.counts).toEqual({ ok: 2 });
-    expect(quiet.percentileMs(1)).toBeLessThan(150);
+    expect(quiet.percentileMs(1)).toBeLessThan(100);
   });
 
   it.each([
