@@ -47,6 +47,18 @@ export const REMOVAL_MUTANTS: readonly Mutant[] = [
     },
   },
   {
+    name: 'targets-keep-up-while-unplugged',
+    breaks: 'I10: a holder that was off the bus reports that a new owner has its hints',
+    file: 'storage/src/core/node.ts',
+    from: 'this.components.hints?.tick();',
+    to: 'if (readiness.ready) this.components.hints?.tick();',
+    killedBy: {
+      file: 'simulator/src/scenarios/reconfiguration/hints-of-new-owners.test.ts',
+      title:
+        'a holder that was off the bus is not ready until the new owner has fetched the hints of that time',
+    },
+  },
+  {
     name: 'heirs-fetch-nothing',
     breaks: 'rule 45: an heir is read although it has not fetched from the other owners',
     file: 'storage/src/core/refill/sources.ts',

@@ -262,6 +262,7 @@ export class StorageNode implements Machine<StorageEvent, StorageEffect>, Cycle 
   private tick(): void {
     const { readiness, gossip, handoff, antiEntropy, scrubber, repairer, splitBrain, backupBarrier } =
       this.components;
+    this.components.hints?.tick();
     if (readiness.ready) {
       handoff.offerAll(this, gossip.isAlive);
       antiEntropy.tick(this, gossip.isAlive);

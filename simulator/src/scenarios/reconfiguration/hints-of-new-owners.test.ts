@@ -93,3 +93,33 @@ it('a holder is not ready while a new owner lacks a hint, although that owner ha
   world.run(3_000);
   expect(reports.map(({ seen }) => seen)).toEqual([0, 3]);
 });
+
+// @rule 10
+it('a holder that was off the bus is not ready until the new owner has fetched the hints of that time', () => {
+  const story = new Story({ seed: 1, storage: 7, spares: 1 });
+  const { world, A, B } = story;
+  world.run(3_000);
+  world.tap({ to: 'n7', kind: ['refillResponse', 'merge'] }, 'drop');
+  expect(world.operator.change(B, { verb: 'replace', names: [A, 'n7'] })).toBeUndefined();
+  world.run(3_000);
+  const putWithHint = () => story.written(story.put('p', 'V', { w: 3, timeoutMs: 400 }));
+  // After this many passes, n7 counts as keeping up.
+  for (let pass = 0; pass < 8; pass++) {
+    putWithHint();
+    story.untilDrained();
+  }
+  world.tap({ to: 'n7', kind: 'hintPage' }, 'drop');
+  putWithHint();
+  const holders = world.storage.filter((node) => story.row(node, 'hints') !== undefined);
+  for (const holder of holders) world.bus.unplug(holder);
+  world.run(5_000);
+  const reports = world.tap({ from: holders, kind: 'moved' }, 'watch');
+  const ready = world.tap(
+    { from: holders, where: (message) => message.kind === 'moved' && message.isDone },
+    'watch',
+  );
+  for (const holder of holders) world.bus.plug(holder);
+  world.run(3_000);
+  expect(reports.seen).toBeGreaterThan(0);
+  expect(ready.seen).toBe(0);
+});

@@ -264,11 +264,18 @@ export class HintLedger {
   }
 
   /**
+   * Runs once a second, also while this node cannot offer its hints. Otherwise, when it is back on the bus, it would report
+   * that their targets still keep up, and reads would switch to a node that lacks them (rule 10).
+   */
+  tick(): void {
+    this.passes.tick((target) => this.countFor(target) > 0);
+  }
+
+  /**
    * Scans the next few hundred hints. A complete pass refreshes the age of the oldest hint. The scan deletes
    * corrupt hints, and any that has no target. Returns the number of corrupt hints found since the last call.
    */
   scanSlice(): number {
-    this.passes.tick((target) => this.countFor(target) > 0);
     const limits = { entries: SLICE_ROWS, bytes: SLICE_BYTES };
     // This runs every second, and there are usually no hints.
     const { entries, isAll } =
