@@ -99,6 +99,17 @@ export const ADMISSION_MUTANTS: readonly Mutant[] = [
     },
   },
   {
+    name: 'stalled-transfers-fill-the-window',
+    breaks: 'rule 58: large values that wait for a silent node hold up all others',
+    file: 'coordinator/src/core/admission/transfers.ts',
+    from: ' && !nodes.isAnyUnresponsive',
+    to: '',
+    killedBy: {
+      file: 'coordinator/src/core/admission/transfers.test.ts',
+      title: 'transfers that wait for a silent node do not fill the shared window',
+    },
+  },
+  {
     name: 'window-is-fixed',
     breaks: 'rule 58: a shared node gets only a few requests, however slow its disk is',
     file: 'coordinator/src/core/cluster/node-window.ts',

@@ -18,7 +18,7 @@ export interface Transfer {
   readonly refuse: () => void;
 }
 
-type Nodes = Pick<NodeGates, 'isAnyShared' | 'slowestCommitMs'>;
+type Nodes = Pick<NodeGates, 'isAnyShared' | 'isAnyUnresponsive' | 'slowestCommitMs'>;
 
 /** Several times what a large write takes on an idle cluster, so that the shared window can grow with the nodes. */
 const SHARED_QUEUE = { msMin: 30, commits: 4 };
@@ -93,7 +93,9 @@ export class Transfers {
   private get hasRoom(): boolean {
     const { nodes, sharedWindow } = this;
     sharedWindow.queueMs = Math.max(SHARED_QUEUE.msMin, SHARED_QUEUE.commits * nodes.slowestCommitMs);
-    return this.windowBytes < WINDOW_BYTES && !(nodes.isAnyShared && sharedWindow.isFull(this.cycle.nowMs));
+    // A few transfers that wait for a silent node would fill the narrow window, and hold up those of all other keys.
+    const isNarrow = nodes.isAnyShared && !nodes.isAnyUnresponsive;
+    return this.windowBytes < WINDOW_BYTES && !(isNarrow && sharedWindow.isFull(this.cycle.nowMs));
   }
 
   private startNext(): void {
