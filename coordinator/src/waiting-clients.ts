@@ -1,5 +1,6 @@
 import type { Admission } from './core/admission/admission.ts';
 import type { Waited } from './core/admission/waited.ts';
+import { InFlight } from './core/rpc/in-flight.ts';
 import { operationRecord, type TraceBuffer } from './core/rpc/trace-buffer.ts';
 import type { Client } from './service/port.ts';
 import type { RequestMetrics } from './telemetry/request-metrics.ts';
@@ -16,7 +17,7 @@ export class WaitingClients {
   private readonly admission: Admission;
   private readonly metrics: RequestMetrics;
   private readonly onGone: (request: number) => void;
-  private readonly clients = new Map<number, Client>();
+  private readonly clients = new InFlight<{ readonly id: number; readonly client: Client }>();
   private readonly traceBuffers = new Map<number, TraceBuffer>();
   private checkedMs = 0;
 
@@ -27,7 +28,7 @@ export class WaitingClients {
   }
 
   add(request: number, client: Client | undefined, traceBuffer: TraceBuffer | undefined): void {
-    if (client !== undefined) this.clients.set(request, client);
+    if (client !== undefined) this.clients.set({ id: request, client });
     if (traceBuffer !== undefined) this.traceBuffers.set(request, traceBuffer);
     this.check();
   }
@@ -51,6 +52,6 @@ export class WaitingClients {
     if (nowMs - this.checkedMs < CHECK_MS) return;
     this.checkedMs = nowMs;
     // A request may be between two waits, so its client is reported at each check.
-    for (const [request, client] of this.clients) if (client.isDisconnected) this.onGone(request);
+    for (const { id, client } of this.clients.values()) if (client.isDisconnected) this.onGone(id);
   }
 }
