@@ -70,8 +70,8 @@ describe('a fallback that becomes an owner of keys that it holds hints for (rule
   });
 });
 
-// @rule 10
-it('a holder is not ready while a new owner lacks a hint, although that owner has just fetched the earlier ones', () => {
+/** n7 replaces an owner of the key, and gets its writes only as hints. */
+function replacingAnOwner() {
   const story = new Story({ seed: 1, storage: 7, spares: 1 });
   const { world, A, B } = story;
   world.run(3_000);
@@ -79,6 +79,12 @@ it('a holder is not ready while a new owner lacks a hint, although that owner ha
   expect(world.operator.change(B, { verb: 'replace', names: [A, 'n7'] })).toBeUndefined();
   world.run(3_000);
   const putWithHint = () => story.written(story.put('p', 'V', { w: 3, timeoutMs: 400 }));
+  return { story, world, putWithHint };
+}
+
+// @rule 10
+it('a holder is not ready while a new owner lacks a hint, although that owner has just fetched the earlier ones', () => {
+  const { story, world, putWithHint } = replacingAnOwner();
   putWithHint();
   story.untilDrained();
   world.tap({ to: 'n7', kind: 'hintPage' }, 'drop');
@@ -96,13 +102,7 @@ it('a holder is not ready while a new owner lacks a hint, although that owner ha
 
 // @rule 10
 it('a holder that was off the bus is not ready until the new owner has fetched the hints of that time', () => {
-  const story = new Story({ seed: 1, storage: 7, spares: 1 });
-  const { world, A, B } = story;
-  world.run(3_000);
-  world.tap({ to: 'n7', kind: ['refillResponse', 'merge'] }, 'drop');
-  expect(world.operator.change(B, { verb: 'replace', names: [A, 'n7'] })).toBeUndefined();
-  world.run(3_000);
-  const putWithHint = () => story.written(story.put('p', 'V', { w: 3, timeoutMs: 400 }));
+  const { story, world, putWithHint } = replacingAnOwner();
   // After this many passes, n7 counts as keeping up.
   for (let pass = 0; pass < 8; pass++) {
     putWithHint();
