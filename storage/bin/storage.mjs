@@ -1,6 +1,7 @@
-#!/usr/bin/env -S node --max-semi-space-size=4
+#!/usr/bin/env -S node --max-semi-space-size=4 --no-memory-reducer
 // A small nursery frees the buffers of large values sooner, and costs small values nothing (2 MiB cost them a tenth more).
-// Its size can only be given when Node starts; src/heap.ts sets the other flags.
+// The memory reducer would pause a node that has little CPU, and then make it compile its code again.
+// Both flags can only be given when Node starts; src/heap.ts sets the others.
 import { requireNode } from '../../shared/bin/require-node.mjs';
 
 // Reads that miss the cache overlap in this pool. Node sizes it at its first use.
