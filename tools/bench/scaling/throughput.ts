@@ -8,7 +8,7 @@ import type { Target } from '../peers/target.ts';
 import type { BenchCluster } from '../runner/cluster.ts';
 import { measureAll } from '../runner/load.ts';
 import { print } from '../runner/report.ts';
-import { Samples } from '../runner/rounds.ts';
+import { inTurn, Samples } from '../runner/rounds.ts';
 import { Clients, IdleKeys, type Send } from './clients.ts';
 import { type Limit, limitsOf } from './small-machines.ts';
 
@@ -18,6 +18,7 @@ type Kind = 'put' | 'get' | 'atomic';
 export interface Case {
   readonly limit: Limit;
   readonly kind: Kind;
+  readonly rounds: number;
   /** The length of a round. */
   readonly seconds: number;
 }
@@ -36,58 +37,89 @@ const ATOMIC_KEYS_PER_NODE = 1_000;
 const CLIENTS_PER_NODE = 32;
 /** More than any of the clusters can serve within the timeout, and than a coordinator admits. */
 export const OVERLOAD_CLIENTS = 2_500;
-const ROUNDS = 3;
+/** The queues fill before a round is measured. */
+const RAMP_MS = 2_000;
 const OVERLOAD_MS = 8_000;
 const EVICT_EVERY_MS = 250;
 
-/**
- * Measures how many requests a second a store takes while each of its `nodes` has a small machine. Keys, clients and
- * the warm-up are in proportion to the nodes, so each node has the same work in every size.
- */
-export async function measureThroughput(
-  target: Target,
-  nodes: number,
-  cases: readonly Case[],
-): Promise<Samples> {
-  const { cluster } = target;
+/** A store that is loaded and warmed up. */
+export interface Contender {
+  readonly target: Target;
+  readonly nodes: number;
+  readonly workloads: Readonly<Record<Kind, Workload>>;
+}
+
+/** Keys, clients and the warm-up are in proportion to the nodes, so each node has the same work in every size. */
+export async function warmedUp(target: Target, nodes: number): Promise<Contender> {
   const workloads = workloadsOf(target, nodes);
   print(`${target.name}, ${nodes} nodes: loading and warming up`);
   for (const { count, send } of [workloads.put, workloads.atomic, ...Object.values(workloads)])
     await measureAll({ clients: 64, operations: count, run: send });
+  return { target, nodes, workloads };
+}
 
+/**
+ * Measures how many requests a second each store takes while each of its nodes has a small machine. The stores take turns
+ * in each round, because a shared machine's speed drifts.
+ */
+export async function measureThroughput(all: readonly Contender[], each: Case): Promise<Samples> {
+  // etcd maps its whole file into memory.
+  const contenders = all.filter(({ target }) => !readsDisk(each) || target.cluster !== undefined);
   const samples = new Samples();
-  for (const each of cases) {
-    const { limit, kind, seconds } = each;
-    const readsDisk = limit.kind === 'iops' && kind === 'get';
-    // etcd maps its whole file into memory.
-    if (readsDisk && cluster === undefined) continue;
-    const name = nameOf(target.name, nodes, each);
-    const { keys, send } = workloads[kind];
-    await target.compact?.();
-    await cluster?.untilIdle();
-    using machines = limitsOf(limit);
-    machines.attach(cluster?.servers.storage ?? Object.values(target.servers).flat());
-    await using _ = readsDisk && cluster ? keepOutOfPageCache(cluster) : undefined;
-
-    const clients = new Clients(CLIENTS_PER_NODE * nodes, keys, send);
-    await setTimeout(700 * seconds);
-    for (let round = 0; round < ROUNDS; round++)
-      samples.add(name, (await clients.during(setTimeout(1_000 * seconds))).perSecond);
-    const failures = [...(await clients.stop())];
-    print(`${name}: ${samples.spread(name)} a second`);
-
-    if (cluster !== undefined && kind === 'put') {
-      const flood = new Clients(OVERLOAD_CLIENTS, keys, send);
-      const { perSecond, refused } = await flood.during(setTimeout(OVERLOAD_MS));
-      failures.push(...(await flood.stop()));
-      samples.add(`${name} overloaded`, perSecond);
-      samples.add(`${name} refused`, refused);
-      print(`${name}, overloaded: ${perSecond.toFixed(0)} a second, and ${refused} × 429`);
-    }
-    samples.add(`${name} failed`, failures.length);
-    if (failures.length > 0) print(`${name}: ${failures.length} × ${[...new Set(failures)].join(' or ')}`);
-  }
+  for (let round = 0; round < each.rounds; round++)
+    for (const contender of inTurn(round, contenders)) await playRound(contender, each, samples);
+  if (each.kind === 'put')
+    for (const contender of contenders)
+      if (contender.target.cluster !== undefined) await overload(contender, each, samples);
   return samples;
+}
+
+const readsDisk = ({ limit, kind }: Case) => limit.kind === 'iops' && kind === 'get';
+
+async function playRound(
+  { target, nodes, workloads }: Contender,
+  each: Case,
+  samples: Samples,
+): Promise<void> {
+  const { cluster } = target;
+  const { keys, send } = workloads[each.kind];
+  await target.compact?.();
+  using _machines = limited(target, each.limit);
+  await using _cache = readsDisk(each) && cluster ? keepOutOfPageCache(cluster) : undefined;
+  const clients = new Clients(CLIENTS_PER_NODE * nodes, keys, send);
+  await setTimeout(RAMP_MS);
+  const { perSecond } = await clients.during(setTimeout(1_000 * each.seconds));
+  const name = nameOf(target.name, nodes, each);
+  samples.add(name, perSecond);
+  print(`${name}: ${perSecond.toFixed(0)} a second`);
+  countFailures(name, await clients.stop(), samples);
+}
+
+async function overload(
+  { target, nodes, workloads }: Contender,
+  each: Case,
+  samples: Samples,
+): Promise<void> {
+  const { keys, send } = workloads[each.kind];
+  using _machines = limited(target, each.limit);
+  const flood = new Clients(OVERLOAD_CLIENTS, keys, send);
+  const { perSecond, refused } = await flood.during(setTimeout(OVERLOAD_MS));
+  const name = nameOf(target.name, nodes, each);
+  samples.add(`${name} overloaded`, perSecond);
+  samples.add(`${name} refused`, refused);
+  print(`${name}, overloaded: ${perSecond.toFixed(0)} a second, and ${refused} × 429`);
+  countFailures(name, await flood.stop(), samples);
+}
+
+function limited({ cluster, servers }: Target, limit: Limit): Disposable {
+  const machines = limitsOf(limit);
+  machines.attach(cluster?.servers.storage ?? Object.values(servers).flat());
+  return machines;
+}
+
+function countFailures(name: string, failures: readonly string[], samples: Samples): void {
+  samples.add(`${name} failed`, failures.length);
+  if (failures.length > 0) print(`${name}: ${failures.length} × ${[...new Set(failures)].join(' or ')}`);
 }
 
 function workloadsOf(target: Target, nodes: number): Readonly<Record<Kind, Workload>> {

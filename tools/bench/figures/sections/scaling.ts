@@ -5,8 +5,15 @@ import { circletTarget } from '../../peers/circlet.ts';
 import { startEtcd } from '../../peers/etcd.ts';
 import { Samples } from '../../runner/rounds.ts';
 import { startOnSmallMachines, titleOf } from '../../scaling/small-machines.ts';
-import { type Case, measureThroughput, nameOf, OVERLOAD_CLIENTS } from '../../scaling/throughput.ts';
-import { counted, medianOf, rounded, sumOf } from '../cells.ts';
+import {
+  type Case,
+  type Contender,
+  measureThroughput,
+  nameOf,
+  OVERLOAD_CLIENTS,
+  warmedUp,
+} from '../../scaling/throughput.ts';
+import { counted, medianOf, ratioOf, rounded, sumOf } from '../cells.ts';
 import { type Bar, barChart } from '../chart.ts';
 import type { Section } from '../section.ts';
 
@@ -18,12 +25,12 @@ const DISK = { kind: 'iops', iops: IOPS } as const;
  * first, because a node that has met a slow disk reads through other threads for half a minute.
  */
 const CASES: readonly Case[] = [
-  { limit: { kind: 'cpu', percent: 6 }, kind: 'put', seconds: 6 },
-  { limit: { kind: 'cpu', percent: 6 }, kind: 'atomic', seconds: 6 },
-  { limit: { kind: 'cpu', percent: 4 }, kind: 'get', seconds: 4 },
-  { limit: DISK, kind: 'put', seconds: 3 },
-  { limit: DISK, kind: 'atomic', seconds: 3 },
-  { limit: DISK, kind: 'get', seconds: 3 },
+  { limit: { kind: 'cpu', percent: 6 }, kind: 'put', rounds: 5, seconds: 5 },
+  { limit: { kind: 'cpu', percent: 6 }, kind: 'atomic', rounds: 5, seconds: 5 },
+  { limit: { kind: 'cpu', percent: 4 }, kind: 'get', rounds: 5, seconds: 3 },
+  { limit: DISK, kind: 'put', rounds: 3, seconds: 6 },
+  { limit: DISK, kind: 'atomic', rounds: 3, seconds: 6 },
+  { limit: DISK, kind: 'get', rounds: 3, seconds: 6 },
 ];
 
 function requestsOf({ limit, kind }: Case): string {
@@ -36,16 +43,17 @@ export const scaling: Section = {
   name: 'scaling',
 
   async measure() {
-    const samples = new Samples();
+    await using running = new AsyncDisposableStack();
+    const contenders: Contender[] = [];
     for (const nodes of SIZES) {
-      await using target = await circletTarget(
-        'circlet',
-        await startOnSmallMachines(nodes, IOPS, OVERLOAD_CLIENTS),
-      );
-      samples.include(await measureThroughput(target, nodes, CASES));
+      const cluster = await startOnSmallMachines(nodes, IOPS, OVERLOAD_CLIENTS);
+      contenders.push(await warmedUp(running.use(await circletTarget('circlet', cluster)), nodes));
     }
-    await using etcd = await startEtcd(must(findProgram('etcd'), 'etcd is installed'));
-    return samples.include(await measureThroughput(etcd, 3, CASES));
+    const etcd = running.use(await startEtcd(must(findProgram('etcd'), 'etcd is installed')));
+    contenders.push(await warmedUp(etcd, 3));
+    const samples = new Samples();
+    for (const each of CASES) samples.include(await measureThroughput(contenders, each));
+    return samples;
   },
 
   tables: (samples) => ({
@@ -58,7 +66,7 @@ export const scaling: Section = {
           titleOf(each.limit),
           requestsOf(each),
           ...SIZES.map((nodes) => rounded(rateOf(nodes))),
-          `${rounded(rateOf(12) / rateOf(3))}×`,
+          ratioOf(samples, nameOf('circlet', 12, each), nameOf('circlet', 3, each)),
           samples.has(ofEtcd) ? rounded(medianOf(samples, ofEtcd)) : '',
         ];
       }),
