@@ -173,8 +173,7 @@ export class ConsensusOperation implements Operation {
     if (failure === 'internal' && this.brokenLeads >= BROKEN_LEADS_MAX) {
       this.fail(env, { code: 'internal', outcome: this.outcome });
     } else if (failure === 'busy' && proposal.status === 'open') {
-      // Taking the key from a lead that is only busy would add ballots to the load.
-      this.refuse(env);
+      this.onLeadBusy(env);
     } else if (this.proposals.open === undefined) {
       this.replaceLead(env, node);
     }
@@ -338,6 +337,16 @@ export class ConsensusOperation implements Operation {
       : knownLeads.of(prefixOf(position), env.ring.topology.epoch);
     if (known !== undefined && owners.includes(known) && !unavailable.includes(known)) return known;
     return unavailable.includes(lead) ? owners.find((name) => !unavailable.includes(name)) : lead;
+  }
+
+  /**
+   * Taking the key from a lead that is only busy would add ballots to the load, so the operation is refused. But if an
+   * earlier lead may have applied it, that would leave its client with an unknown outcome. A transaction settles its own.
+   */
+  private onLeadBusy(env: OperationEnv): void {
+    if (this.outcome === 'unknown' && this.options.command.step === undefined)
+      this.retryAfter(env, BACKOFF_MS_MAX);
+    else this.refuse(env);
   }
 
   private replaceLead(env: OperationEnv, node: string): void {
