@@ -465,6 +465,7 @@ export class Coordinator implements Machine<CoordinatorEvent, CoordinatorEffect>
     this.clusterState.quietest = this.requests.dispatcher.activity.quietest;
     if (this.clusterState.isConnected) this.clusterState.sendHeartbeats();
     this.operations.checkPending();
+    this.requests.transfers.tick();
     this.transactions.tick();
     this.watches.tick();
     this.locks.tick();

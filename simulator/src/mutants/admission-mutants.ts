@@ -102,11 +102,22 @@ export const ADMISSION_MUTANTS: readonly Mutant[] = [
     name: 'stalled-transfers-fill-the-window',
     breaks: 'rule 58: large values that wait for a silent node hold up all others',
     file: 'coordinator/src/core/admission/transfers.ts',
-    from: ' && !nodes.isAnyUnresponsive',
+    from: ' && !nodes.isAnyAwaited',
     to: '',
     killedBy: {
       file: 'coordinator/src/core/admission/transfers.test.ts',
       title: 'transfers that wait for a silent node do not fill the shared window',
+    },
+  },
+  {
+    name: 'busy-lead-ends-a-pending-write',
+    breaks: 'rule 31: overload leaves an atomic write with an unknown outcome',
+    file: 'coordinator/src/core/atomic/consensus.ts',
+    from: "this.outcome === 'unknown' && this.options.command.step === undefined",
+    to: 'false',
+    killedBy: {
+      file: 'coordinator/src/core/atomic/consensus.test.ts',
+      title: 'a write that an earlier lead may have applied asks a busy lead again',
     },
   },
   {

@@ -1,3 +1,4 @@
+import { TIMEOUT_MS_MAX } from '@circlet/shared/protocol/limits.ts';
 import { downAfterFor } from '../cluster/absence.ts';
 import type { ClusterState } from '../cluster/cluster-state.ts';
 import type { NodeView } from '../cluster/node-view.ts';
@@ -141,12 +142,21 @@ export class NodeGates {
     return this.cluster.members.some((view) => !this.isResponsive(view));
   }
 
+  /** Whether a request with the longest timeout could be waiting for some node. */
+  get isAnyAwaited(): boolean {
+    return this.cluster.members.some((view) => this.isAwaited(view, TIMEOUT_MS_MAX));
+  }
+
   /** Whether so many owners of a vnode hang or are absent, but are not down yet, that a request would wait for them (rule 44). */
   wouldWaitForOwners(vnode: number, needed: number, timeoutMs: number): boolean {
     if (this.responsiveOwners(vnode).length >= needed) return false;
-    const isAwaited = (view: NodeView): boolean =>
-      !this.isResponsive(view) && !view.isDown(downAfterFor(timeoutMs), this.cycle.nowMs, 'wait');
-    return this.cluster.preferences(vnode).owners.some((name) => isAwaited(this.cluster.node(name)));
+    return this.cluster
+      .preferences(vnode)
+      .owners.some((name) => this.isAwaited(this.cluster.node(name), timeoutMs));
+  }
+
+  private isAwaited(view: NodeView, timeoutMs: number): boolean {
+    return !this.isResponsive(view) && !view.isDown(downAfterFor(timeoutMs), this.cycle.nowMs, 'wait');
   }
 
   private fullWindow({ work, vnode, owners }: NodeNeeds): NodeWindow | undefined {

@@ -10,7 +10,7 @@ const TENANT = { caller: 'app', bucket: 'photos' };
 function rig(bytesMax: number) {
   const cycle = new Cycle();
   const admission = new Admission({ bytesMax });
-  const nodes = { isAnyShared: false, isAnyUnresponsive: false, slowestCommitMs: 1 };
+  const nodes = { isAnyShared: false, isAnyAwaited: false, slowestCommitMs: 1 };
   const transfers = new Transfers(cycle, admission, nodes);
   const running = new Map<string, () => void>();
   const refused: string[] = [];
@@ -80,14 +80,14 @@ describe('admission of large transfers', () => {
   });
 
   it('transfers that wait for a silent node do not fill the shared window', () => {
-    const { nodes, running, enter } = rig(1024 * MIB);
+    const { nodes, transfers, running, enter } = rig(1024 * MIB);
     nodes.isAnyShared = true;
     enter('stalled', MIB / 2);
     enter('queued', MIB / 2);
     expect([...running.keys()]).toEqual(['stalled']);
-    nodes.isAnyUnresponsive = true;
-    enter('later', MIB / 2);
-    expect([...running.keys()]).toEqual(['stalled', 'queued', 'later']);
+    nodes.isAnyAwaited = true;
+    transfers.tick();
+    expect([...running.keys()]).toEqual(['stalled', 'queued']);
   });
 
   it('a transfer larger than the whole budget is admitted if it is alone', () => {
