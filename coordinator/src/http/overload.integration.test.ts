@@ -166,10 +166,13 @@ describe('a batch under overload', () => {
     expect(await statusesOf(await batch([get('a')]))).toEqual([404]);
   });
 
-  it('a batch is rejected by its Content-Length, before its body is read', async () => {
+  it('a batch of one long put runs beside unsent responses, as a plain put does', async () => {
     const { responses, listen } = rig(MIB);
     responses.used = MIB;
-    expect((await exchange(await listen(), head('POST /v1/batch', 10_000))).status).toBe(429);
+    const body = JSON.stringify({
+      operations: [{ op: 'put', bucket: 'b', key: 'a', value: 'AAAA'.repeat(2_500) }],
+    });
+    expect((await exchange(await listen(), head('POST /v1/batch', body.length) + body)).status).toBe(200);
   });
 
   it('a batch stops reading values once it has filled a budget that other requests also use', async () => {

@@ -17,7 +17,6 @@ import { withTimeout } from '../../core/request/quorum.ts';
 import { encodeBodyHead } from '../../core/request/body.ts';
 import type { Admission } from '../../core/admission/admission.ts';
 import { BudgetShare } from '../../core/admission/budget.ts';
-import type { Tenant } from '../../core/admission/tenant.ts';
 import type { Client } from '../../service/port.ts';
 import type { HttpRequest } from '../request.ts';
 import { NO_ATOMIC_VALUE } from '../../service/atomic-problems.ts';
@@ -108,10 +107,6 @@ export class BatchHandler {
     const { limits, replicas, monotonicMs, problemBodies } = this.options;
     const quorumFor = batchQuorum(request.query, replicas());
     checkBodyEncoding(request);
-    // Check admission by length first, because parsing is most of the cost of a rejected batch.
-    const length = Number(request.header('content-length') ?? 0);
-    if (length > UNPARSED_BYTES)
-      this.admit(request.tenant, Math.min(limits.batchOperations, length / OPERATION_CHARS));
     const body = await jsonBody(request, limits.batchBytes, {
       count: (limits.batchOperations + 1) * OPERATION_ITEMS_MAX,
       reason: 'operations',
@@ -126,7 +121,8 @@ export class BatchHandler {
     }
     const demands = operations.map(demandOfOperation);
     request.demands = demands;
-    this.admit(request.tenant, operations.length);
+    if (!this.options.admission.hasRoomForBatch(request.tenant, operations.length * BATCH_OPERATION_BYTES))
+      throw new Refused({ ...NO_ROOM_FOR_RESPONSE, outcome: 'none' });
     const share = new BudgetShare(this.options.admission.responses, request.tenant);
     share.add(operations.length * BATCH_OPERATION_BYTES);
     const run = new BatchRun(
@@ -161,11 +157,6 @@ export class BatchHandler {
     const isRefused = problems.some(({ code }) => code === 'overloaded');
     return isRefused ? { ...reply, headers: { ...reply.headers, 'Retry-After': '1' } } : reply;
   }
-
-  private admit(tenant: Tenant, operations: number): void {
-    if (!this.options.admission.hasRoomForBatch(tenant, operations * BATCH_OPERATION_BYTES))
-      throw new Refused({ ...NO_ROOM_FOR_RESPONSE, outcome: 'none' });
-  }
 }
 
 /** The operation may be malformed. Anything but a get may have been meant as a write. */
@@ -175,9 +166,6 @@ function isGet(operation: unknown): boolean {
 
 /** Generously more JSON items than a valid operation has. */
 const OPERATION_ITEMS_MAX = 1.5 * META_FIELDS_MAX;
-const UNPARSED_BYTES = 4 * 1024;
-/** The approximate JSON length of a get with a short key. */
-const OPERATION_CHARS = 40;
 
 const RIGHTS_OF: Record<BatchOperation['op'], readonly Right[]> = {
   get: ['read'],
