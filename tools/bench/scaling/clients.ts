@@ -14,6 +14,13 @@ export interface Tally {
 
 const RETRY_AFTER_MS = 1_000;
 
+/** Returns the status, and unless that is 429, the problem's code and outcome. */
+function describe(error: Error): string {
+  const status = statusOf(error);
+  const fields = Array.from(error.message.matchAll(/"(?:code|outcome)":"(\w+)"/g), ([, value]) => value);
+  return status === '429' ? status : [status, ...fields].join(' ');
+}
+
 /** The keys that no request is using. A key has one writer at a time, so no put adds a sibling, and no comparison fails. */
 export class IdleKeys {
   private readonly keys: number[];
@@ -66,7 +73,7 @@ export class Clients {
   private async loop(client: number, keys: IdleKeys, send: Send): Promise<void> {
     while (!this.isStopped) {
       const key = keys.take();
-      const status = await send(client, key).then(() => 'served', statusOf);
+      const status = await send(client, key).then(() => 'served', describe);
       this.statuses.push(status);
       // After any other status, nobody knows what the key holds.
       if (status === 'served' || status === '429') keys.give(key);
