@@ -14,7 +14,7 @@ const UNFINISHED = join(import.meta.dirname, 'unfinished.json');
 await new Command('docs:performance')
   .description(
     'Measures the sections that this code still lacks on this machine, and rewrites docs/performance.md once it has all.\n' +
-      'It takes about an hour, and needs root, cgroups and etcd. After an interruption, run it again.',
+      'It takes about 90 minutes, and needs root, cgroups and etcd. After an interruption, run it again.',
   )
   .addArgument(
     new Argument('[sections...]', 'measure only these, even if the run has them').choices(

@@ -32,17 +32,10 @@ export const neighbours: Section = {
 
   tables: (samples) => ({
     neighbours: markdownTable(
-      [
-        'Flood',
-        'Its operations a second',
-        'Quiet p50, ms',
-        'Ratio to idle',
-        'Quiet p95, ms',
-        'Quiet failures',
-      ],
+      ['Flood', 'Quiet p50, ms', 'Ratio to idle', 'Quiet p95, ms', 'Quiet failures'],
       [...FLOODS, ...THREE_COORDINATORS].map(([flood, title]) => [
         title,
-        ...['perSecond', 'p50Ms', 'toIdle', 'p95Ms'].map((figure) =>
+        ...['p50Ms', 'toIdle', 'p95Ms'].map((figure) =>
           rounded(medianOf(samples, `${flood} circlet ${figure}`)),
         ),
         counted(sumOf(samples, `${flood} circlet failed`)),
