@@ -133,6 +133,20 @@ describe('the spare owners of a read', () => {
     expect(env.requests(2)).toEqual(['c state']);
   });
 
+  it.each([
+    [6, 100],
+    [50, 200],
+  ])('a read whose owners take %i ms, and have each paused once, hedges after %i ms', (usualMs, hedgeMs) => {
+    const env = busy();
+    addLatencies(env, { a: usualMs, b: usualMs, c: usualMs });
+    for (const name of OWNERS) for (let i = 0; i < 5; i++) env.node(name).reads.add(2_000);
+    const { operation } = begin({}, env);
+    env.advance(operation, hedgeMs - 1);
+    expect(env.requests()).toEqual(['a state', 'b digest']);
+    env.advance(operation, 1);
+    expect(env.requests(2)).toEqual(['c state']);
+  });
+
   it('a read with a timeout below the hedge delay queries its spares after a quarter of it', () => {
     const { env, operation } = begin({ timeoutMs: 12, sloppy: false, withoutOwners: 'fail' }, busy());
     env.advance(operation, 3);

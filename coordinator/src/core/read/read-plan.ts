@@ -18,6 +18,9 @@ export interface ReadPlan {
 /** The hedge delay until there are latency samples. A replica on the local network replies well within it. */
 const HEDGE_DEFAULT_MS = 20;
 const HEDGE_MIN_MS = 4;
+/** A tail latency above both of these comes from a pause, rather than from load. */
+const TAIL_MS_MAX = 100;
+const TAIL_MEDIANS_MAX = 4;
 
 export const NO_SPARES: readonly NodeView[] = [];
 
@@ -42,7 +45,7 @@ export function planRead(env: OperationEnv, { owners, lead }: PreferenceList, ne
   }
   const sources = prompt === usable ? queried : queried.filter((view) => prompt.includes(view));
   const source = pickFastest(sources.length > 0 ? sources : queried, lead, 'reads', nowMs);
-  const usualMs = spares.length > 0 ? quorumLatencyMs(usable, need, p95) : p95(source);
+  const usualMs = spares.length > 0 ? quorumLatencyMs(usable, need, tailMs) : tailMs(source);
   return { queried, source, spares, hedgeMs: Math.max(HEDGE_MIN_MS, usualMs) };
 }
 
@@ -111,6 +114,12 @@ function quorumLatencyMs(
 
 const median = (view: NodeView): number => medianMs(view, 'reads');
 
-function p95(view: NodeView | undefined): number {
-  return view === undefined ? HEDGE_DEFAULT_MS : view.reads.quantile(0.95, HEDGE_DEFAULT_MS);
+/**
+ * Returns the node's 95th percentile latency, within a bound. After a pause, a node replies to all reads that have
+ * waited, and that percentile is the length of the pause. Reads would wait so long for a hedge in the next pause.
+ */
+function tailMs(view: NodeView | undefined): number {
+  if (view === undefined) return HEDGE_DEFAULT_MS;
+  const boundMs = Math.max(TAIL_MS_MAX, TAIL_MEDIANS_MAX * median(view));
+  return Math.min(view.reads.quantile(0.95, HEDGE_DEFAULT_MS), boundMs);
 }
