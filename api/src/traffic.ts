@@ -47,15 +47,18 @@ const busyEntrySchema = z.object({
   refused: z.int().describe('The part of `load` that got 429.'),
 });
 
-const loadSchema = z.object({
-  total: z.int().describe('A get or put of a small value counts 1, also if it is refused.'),
-  refused: z.int().describe('The part of `total` that got 429.'),
-  busiest: z
-    .array(busyEntrySchema)
-    .describe(
-      'Up to ten of each kind with 1% of the total or more, and the ten most refused callers and buckets.',
-    ),
-});
+/** Without a name of its own, generators call it `TrafficLoad`, as they do the query parameter. */
+export const loadSchema = z
+  .object({
+    total: z.int().describe('A get or put of a small value counts 1, also if it is refused.'),
+    refused: z.int().describe('The part of `total` that got 429.'),
+    busiest: z
+      .array(busyEntrySchema)
+      .describe(
+        'Up to ten of each kind with 1% of the total or more, and the ten most refused callers and buckets.',
+      ),
+  })
+  .meta({ id: 'Load' });
 
 export type BusyEntry = z.infer<typeof busyEntrySchema>;
 export type Load = z.infer<typeof loadSchema>;

@@ -31,7 +31,7 @@ import {
 } from '@circlet/api/objects.ts';
 import { problemSchema } from '@circlet/api/problems.ts';
 import { eventsSchema, processesSchema } from '@circlet/api/diagnostics.ts';
-import { trafficSchema } from '@circlet/api/traffic.ts';
+import { loadSchema, trafficSchema } from '@circlet/api/traffic.ts';
 import {
   transactionOperationSchema,
   transactionSchema,
@@ -190,6 +190,7 @@ export const NAMED_SCHEMAS = [
   ringSchema,
   moveSchema,
   trafficSchema,
+  loadSchema,
   eventsSchema,
   processesSchema,
   accessSchema,
