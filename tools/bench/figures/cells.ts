@@ -12,6 +12,9 @@ export const medianOf = (samples: Samples, name: string): number => median(round
 export const sumOf = (samples: Samples, ...names: readonly string[]): number =>
   names.flatMap((name) => roundsOf(samples, name)).reduce((sum, figure) => sum + figure, 0);
 
+export const meanOf = (samples: Samples, name: string): number =>
+  sumOf(samples, name) / roundsOf(samples, name).length;
+
 /** Two significant digits, or three from 100 on. No measurement here is more precise. */
 export function rounded(figure: number): string {
   if (!Number.isFinite(figure)) throw new Error(`a figure is ${figure}`);
@@ -25,12 +28,15 @@ export function rounded(figure: number): string {
 export const counted = (count: number): string => Math.round(count).toLocaleString('en-US');
 
 /** The median of the rounds and their range, as in "32 (26–38)". */
-export function withRange(rounds: readonly number[]): string {
-  return `${rounded(median(rounds))} (${rounded(Math.min(...rounds))}–${rounded(Math.max(...rounds))})`;
+export function withRange(rounds: readonly number[], middle = median(rounds)): string {
+  return `${rounded(middle)} (${rounded(Math.min(...rounds))}–${rounded(Math.max(...rounds))})`;
 }
 
 /** The same for the ratios within each round. */
-export function ratioOf(samples: Samples, name: string, base: string): string {
+export function ratioOf(samples: Samples, name: string, base: string, middle?: number): string {
   const bases = roundsOf(samples, base);
-  return withRange(roundsOf(samples, name).map((figure, round) => figure / (bases[round] ?? Number.NaN)));
+  return withRange(
+    roundsOf(samples, name).map((figure, round) => figure / (bases[round] ?? Number.NaN)),
+    middle,
+  );
 }

@@ -14,7 +14,7 @@ const UNFINISHED = join(import.meta.dirname, 'unfinished.json');
 await new Command('docs:performance')
   .description(
     'Measures the sections that this code still lacks on this machine, and rewrites docs/performance.md once it has all.\n' +
-      'It takes about 90 minutes, and needs root, cgroups and etcd. After an interruption, run it again.',
+      'It takes about 100 minutes, and needs root, cgroups and etcd. After an interruption, run it again.',
   )
   .addArgument(
     new Argument('[sections...]', 'measure only these, even if the run has them').choices(
@@ -31,7 +31,13 @@ await new Command('docs:performance')
   .parseAsync();
 
 async function measureAndWrite(names: readonly string[]): Promise<void> {
-  const run = resumed(readRun(UNFINISHED) ?? readRun(PUBLISHED), currentSetup());
+  const saved = readRun(UNFINISHED) ?? readRun(PUBLISHED);
+  const run = resumed(saved, currentSetup());
+  if (saved !== undefined && run !== saved)
+    print(
+      `The run of commit ${saved.commit} had another version, other servers' code or another machine.\n` +
+        `A new run begins, and the page changes only once it has all ${SECTIONS.length} sections.`,
+    );
   const missing = () => SECTIONS.filter(({ name }) => run.sections[name] === undefined);
   const chosen = names.length === 0 ? missing() : SECTIONS.filter(({ name }) => names.includes(name));
   for (const [n, section] of chosen.entries()) {

@@ -54,7 +54,14 @@ export function resumed(saved: Run | undefined, setup: Setup, isSameCode = isCod
 }
 
 export function readRun(file: string): Run | undefined {
-  return existsSync(file) ? (JSON.parse(readFileSync(file, 'utf8')) as Run) : undefined;
+  if (!existsSync(file)) return undefined;
+  try {
+    return JSON.parse(readFileSync(file, 'utf8')) as Run;
+  } catch (cause) {
+    throw new Error(`${file} cannot be read (${(cause as Error).message}). Delete it to start anew`, {
+      cause,
+    });
+  }
 }
 
 const shortened = (_: string, value: unknown) =>

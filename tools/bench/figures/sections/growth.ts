@@ -22,7 +22,7 @@ export const growth: Section = {
         limit.kind === 'iops' ? limit.iops : 3_000,
         CLIENTS,
       );
-      samples.include(await measureGrowth(cluster, { limit, keys: 20_000, clients: CLIENTS, seconds: 10 }));
+      samples.include(await measureGrowth(cluster, { limit, keys: 20_000, clients: CLIENTS, seconds: 30 }));
     }
     return samples;
   },

@@ -35,7 +35,16 @@ export const latency: Section = {
 
   tables: (samples) => ({
     latency: markdownTable(
-      ['Load', 'put p50', 'put p99', 'get p50', 'get p99', 'Disk operations per put', 'Failures'],
+      [
+        'Load',
+        'put p50',
+        'put p99',
+        'get p50',
+        'get p99',
+        'Disk operations per put',
+        'CPU per request',
+        'Failures',
+      ],
       ROWS.map(([name, title]) => [
         title,
         ...['put', 'get'].flatMap((kind) => [
@@ -44,6 +53,7 @@ export const latency: Section = {
         ]),
         // Half of the requests are puts, and the gets find their pages in memory.
         rounded(2 * medianOf(samples, `${name} disk ops`)),
+        rounded(medianOf(samples, `${name} µs CPU`) / 1_000),
         counted(sumOf(samples, `${name} failed`)),
       ]),
     ),

@@ -1,10 +1,11 @@
 import { markdownTable } from '../../../docs/markdown-table.ts';
 import { measureNeighbours } from '../../neighbours/main.ts';
-import { counted, medianOf, rounded, sumOf } from '../cells.ts';
+import { median } from '../../runner/statistics.ts';
+import { counted, medianOf, rounded, roundsOf, sumOf } from '../cells.ts';
 import { type Bar, barChart } from '../chart.ts';
 import type { Section } from '../section.ts';
 
-const FLOODS = Object.entries({
+const ROWS = Object.entries({
   puts: '256 clients put',
   batches: '32 send batches of 256 puts',
   listings: '64 list 1,000 values',
@@ -13,8 +14,6 @@ const FLOODS = Object.entries({
   'one-item': '600 order one item',
   transactions: '100 send transactions of 12 keys',
   'large-values': '64 replace values of 256 KiB',
-});
-const THREE_COORDINATORS = Object.entries({
   'three batches': 'Batches, through three coordinators',
   'one of three batches': 'Batches, through one of the three',
 });
@@ -33,7 +32,7 @@ export const neighbours: Section = {
   tables: (samples) => ({
     neighbours: markdownTable(
       ['Flood', 'Quiet p50, ms', 'Ratio to idle', 'Quiet p95, ms', 'Quiet failures'],
-      [...FLOODS, ...THREE_COORDINATORS].map(([flood, title]) => [
+      ROWS.map(([flood, title]) => [
         title,
         ...['p50Ms', 'toIdle', 'p95Ms'].map((figure) =>
           rounded(medianOf(samples, `${flood} circlet ${figure}`)),
@@ -44,22 +43,23 @@ export const neighbours: Section = {
   }),
 
   chart(samples) {
-    const barOf = (label: string, name: string, colour: Bar['colour']): Bar => {
-      const value = medianOf(samples, name);
-      return { label, colour, value, text: `${rounded(value)} ms` };
-    };
+    const idle = ROWS.flatMap(([flood]) => roundsOf(samples, `${flood} circlet idleMs`));
     const bars = [
-      barOf('No flood', 'puts circlet idleMs', 'dim'),
-      ...FLOODS.map(([flood, title]) => barOf(title, `${flood} circlet p50Ms`, 'blue')),
+      barOf('No flood', median(idle), 'dim'),
+      ...ROWS.map(([flood, title]) => barOf(title, medianOf(samples, `${flood} circlet p50Ms`), 'blue')),
     ];
     return barChart(
       'A quiet application beside a flood',
       [{ title: "Median latency of the quiet application's requests", bars }],
       {
         columns: 1,
-        labelWidth: 230,
+        labelWidth: 250,
         textWidth: 60,
       },
     );
   },
 };
+
+function barOf(label: string, ms: number, colour: Bar['colour']): Bar {
+  return { label, colour, value: ms, text: `${rounded(ms)} ms` };
+}

@@ -13,7 +13,7 @@ import {
   OVERLOAD_CLIENTS,
   warmedUp,
 } from '../../scaling/throughput.ts';
-import { counted, medianOf, ratioOf, rounded, sumOf } from '../cells.ts';
+import { counted, meanOf, medianOf, ratioOf, rounded, sumOf } from '../cells.ts';
 import { type Bar, barChart } from '../chart.ts';
 import type { Section } from '../section.ts';
 
@@ -25,9 +25,9 @@ const DISK = { kind: 'iops', iops: IOPS } as const;
  * first, because a node that has met a slow disk reads through other threads for half a minute.
  */
 const CASES: readonly Case[] = [
-  { limit: { kind: 'cpu', percent: 6 }, kind: 'put', rounds: 5, seconds: 5 },
-  { limit: { kind: 'cpu', percent: 6 }, kind: 'atomic', rounds: 5, seconds: 5 },
-  { limit: { kind: 'cpu', percent: 4 }, kind: 'get', rounds: 5, seconds: 3 },
+  { limit: { kind: 'cpu', percent: 6 }, kind: 'put', rounds: 9, seconds: 5 },
+  { limit: { kind: 'cpu', percent: 6 }, kind: 'atomic', rounds: 9, seconds: 5 },
+  { limit: { kind: 'cpu', percent: 4 }, kind: 'get', rounds: 9, seconds: 3 },
   { limit: DISK, kind: 'put', rounds: 3, seconds: 6 },
   { limit: DISK, kind: 'atomic', rounds: 3, seconds: 6 },
   { limit: DISK, kind: 'get', rounds: 3, seconds: 6 },
@@ -60,14 +60,15 @@ export const scaling: Section = {
     scaling: markdownTable(
       ['Each node has', 'Requests a second', '3 nodes', '6 nodes', '12 nodes', '12 to 3', 'etcd, 3 members'],
       CASES.map((each) => {
-        const rateOf = (nodes: number) => medianOf(samples, nameOf('circlet', nodes, each));
+        // With means, the ratio of all rounds is also the ratio of the bars in the chart.
+        const rateOf = (nodes: number) => meanOf(samples, nameOf('circlet', nodes, each));
         const ofEtcd = nameOf('etcd', 3, each);
         return [
           titleOf(each.limit),
           requestsOf(each),
           ...SIZES.map((nodes) => rounded(rateOf(nodes))),
-          ratioOf(samples, nameOf('circlet', 12, each), nameOf('circlet', 3, each)),
-          samples.has(ofEtcd) ? rounded(medianOf(samples, ofEtcd)) : '',
+          ratioOf(samples, nameOf('circlet', 12, each), nameOf('circlet', 3, each), rateOf(12) / rateOf(3)),
+          samples.has(ofEtcd) ? rounded(meanOf(samples, ofEtcd)) : '',
         ];
       }),
     ),
@@ -92,7 +93,7 @@ export const scaling: Section = {
   chart(samples) {
     const barOf = (name: string, label: string, colour: Bar['colour']): readonly Bar[] =>
       samples.has(name)
-        ? [{ label, colour, value: medianOf(samples, name), text: rounded(medianOf(samples, name)) }]
+        ? [{ label, colour, value: meanOf(samples, name), text: rounded(meanOf(samples, name)) }]
         : [];
     const panels = CASES.map((each) => ({
       title: `${titleOf(each.limit)} each: ${requestsOf(each)}`,
