@@ -139,7 +139,13 @@ describe('an overloaded node', () => {
     const story = new Story({ seed: 5, storage: 4 });
     const { world, A, D } = story;
     const key = (i: number) => keyNamed(`load ${i}`);
+    // Coordinators hold back the requests for a busy node, but not those for one that they know to hang.
+    for (let i = 0; i < 40; i++)
+      story.written(story.put(i % 2 === 0 ? 'p' : 'q', 'X', { key: key(-1 - i), w: 3 }));
     world.freeze(A);
+    for (const via of ['p', 'q']) story.put(via, 'X', { key: keyNamed('first') });
+    world.run(800);
+    expect(['p', 'q'].map((via) => world.coordinator(via).node(A).isHung)).toEqual([true, true]);
     const calls = Array.from({ length: 12_000 }, (_, i) => {
       if (i % 100 === 0) world.run(1);
       return story.put(i % 2 === 0 ? 'p' : 'q', `value ${i}`, { key: key(i), w: 3, timeoutMs: 20_000 });
