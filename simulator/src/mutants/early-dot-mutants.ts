@@ -66,7 +66,7 @@ export const EARLY_DOT_MUTANTS: readonly Mutant[] = [
     breaks: "rule 57: a restarted lead's vote counts for a state that it has lost",
     file: 'coordinator/src/core/rpc/operations.ts',
     from: '(sent.earlyState?.boot ?? from.boot) !== from.boot',
-    to: 'false',
+    to: 'Boolean(false)',
     killedBy: byAtomicTest("the vote of a restarted lead does not count for its earlier boot's state"),
   },
   {
