@@ -164,6 +164,8 @@ it('a join that is cancelled during the transfer leaves the owners unchanged, an
     if ((await failureOf(clientAt(url).put('b', key, key))) === undefined) accepted.push(key);
     return (await move()).nodes.some(({ left, of }) => left !== null && of !== null && left < of);
   });
+  // Otherwise the transfer could end while the command starts.
+  process.kill(cluster.pid('n5'), 'SIGSTOP');
   await circlet(cluster, 'cluster', 'cancel');
   // A write that only the new pod held would be lost now.
   await cluster.supervisor.kill('n5');
