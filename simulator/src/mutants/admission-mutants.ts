@@ -110,6 +110,17 @@ export const ADMISSION_MUTANTS: readonly Mutant[] = [
     },
   },
   {
+    name: 'lost-transfer-fills-the-window',
+    breaks: 'rule 58: one lost frame holds up all large values',
+    file: 'coordinator/src/core/admission/transfers.ts',
+    from: 'started.startedMs > stalledMs',
+    to: 'started.startedMs > 100 * stalledMs',
+    killedBy: {
+      file: 'simulator/src/scenarios/admission/fairness.integration.test.ts',
+      title: 'a large put that waits for a lost frame holds up no other for long',
+    },
+  },
+  {
     name: 'busy-lead-ends-a-pending-write',
     breaks: 'rule 31: overload leaves an atomic write with an unknown outcome',
     file: 'coordinator/src/core/atomic/consensus.ts',

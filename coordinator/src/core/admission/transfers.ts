@@ -1,4 +1,4 @@
-import { NodeWindow } from '../cluster/node-window.ts';
+import { LONG_QUEUE_MS, NodeWindow } from '../cluster/node-window.ts';
 import type { NodeGates } from './node-gates.ts';
 import type { Cycle } from '../cycle.ts';
 import type { Admission } from './admission.ts';
@@ -29,6 +29,11 @@ interface Queued extends Weighed {
   readonly sinceMs: number;
 }
 
+interface Started {
+  readonly weight: number;
+  readonly startedMs: number;
+}
+
 /**
  * Starts large reads and writes a few at a time, within the budget that {@link Admission} keeps.
  *
@@ -43,6 +48,8 @@ export class Transfers {
   private windowBytes = 0;
   /** The narrower window while the nodes are shared, by weight. */
   private readonly sharedWindow = new NodeWindow(weightOfBytes(WINDOW_BYTES / 16));
+  /** The transfers that count in the shared window, oldest first. */
+  private readonly counted = new Set<Started>();
   private readonly nodes: Nodes;
   private readonly cycle: Cycle;
   private readonly admission: Admission;
@@ -85,9 +92,17 @@ export class Transfers {
     this.refuse(queued);
   }
 
-  /** A node that falls silent widens the window, although no transfer has finished. */
+  /** Makes room although no transfer has finished: a node may have fallen silent, or a transfer may have stalled. */
   tick(): void {
+    // No queue explains so long a wait. A frame was probably lost, and the transfer puts no load on the nodes.
+    const stalledMs = Math.max(LONG_QUEUE_MS, 2 * this.sharedWindow.queueMs);
+    for (const started of this.counted)
+      if (this.cycle.nowMs - started.startedMs > stalledMs) this.stopCounting(started);
     this.startNext();
+  }
+
+  private stopCounting(started: Started): void {
+    if (this.counted.delete(started)) this.sharedWindow.pending -= started.weight;
   }
 
   private refuse({ tenant, transfer }: Queued): void {
@@ -118,10 +133,11 @@ export class Transfers {
       }
       this.windowBytes += transfer.bytes;
       this.sharedWindow.pending += weight;
-      const startedMs = this.cycle.nowMs;
+      const started = { weight, startedMs: this.cycle.nowMs };
+      this.counted.add(started);
       transfer.start(() => {
-        this.sharedWindow.pending -= weight;
-        this.sharedWindow.recordReply(startedMs, this.cycle.nowMs, weight);
+        this.stopCounting(started);
+        this.sharedWindow.recordReply(started.startedMs, this.cycle.nowMs, weight);
         this.windowBytes -= transfer.bytes;
         this.admission.transfers.add(tenant, -transfer.bytes);
         this.startNext();

@@ -120,6 +120,27 @@ describe('while an owner restarts', () => {
   });
 });
 
+describe('when frames are lost', () => {
+  it('a large put that waits for a lost frame holds up no other for long', () => {
+    const story = cluster({ smallBytesMax: 16 * 1024 });
+    const large = putWith({}, 'v'.repeat(400_000));
+    quietIn(story);
+    const busy = new Application(story, { bucket: 'busy' }).flood(4, put);
+    story.world.run(1_000);
+    const lost = story.world.tap(
+      { from: 'p', where: (_, { bytes }) => bytes.length > 100_000, times: 1 },
+      'drop',
+    );
+    busy.send(large);
+    story.world.run(100);
+    expect(lost.frames).toHaveLength(1);
+    const other = new Application(story, { bucket: 'other' });
+    other.send(large);
+    story.world.run(800);
+    expect(other.counts).toEqual({ ok: 1 });
+  });
+});
+
 describe('two floods', () => {
   it('a caller gets half of the cluster beside one with eight buckets and eight times the clients', () => {
     const story = cluster({ requestsMax: 2_000 });
