@@ -90,6 +90,20 @@ describe('admission of large transfers', () => {
     expect([...running.keys()]).toEqual(['stalled', 'queued']);
   });
 
+  it('on slow disks, a transfer counts in the shared window for eight commits', () => {
+    const { nodes, transfers, running, enter, at } = rig(1024 * MIB);
+    Object.assign(nodes, { isAnyShared: true, slowestCommitMs: 200 });
+    enter('slow', 3 * MIB);
+    enter('queued', MIB / 2);
+    const runningAt = (ms: number) => {
+      at(ms);
+      transfers.tick();
+      return [...running.keys()];
+    };
+    expect(runningAt(1_600)).toEqual(['slow']);
+    expect(runningAt(1_601)).toEqual(['slow', 'queued']);
+  });
+
   it('a transfer larger than the whole budget is admitted if it is alone', () => {
     const { running, refused, enter } = rig(MIB);
     enter('a', 8 * MIB);

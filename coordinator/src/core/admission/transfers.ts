@@ -48,7 +48,7 @@ export class Transfers {
   private windowBytes = 0;
   /** The narrower window while the nodes are shared, by weight. */
   private readonly sharedWindow = new NodeWindow(weightOfBytes(WINDOW_BYTES / 16));
-  /** The transfers that count in the shared window, oldest first. */
+  /** The transfers that count in the shared window: those that have neither finished nor stalled. */
   private readonly counted = new Set<Started>();
   private readonly nodes: Nodes;
   private readonly cycle: Cycle;
