@@ -104,6 +104,29 @@ describe('admission of large transfers', () => {
     expect(runningAt(1_601)).toEqual(['slow', 'queued']);
   });
 
+  it.each([
+    ['on a slow link, a transfer counts for twice the usual time', [700, 700], 1_400],
+    ['one stalled transfer does not make the next count for longer', [10, 700], 400],
+  ])('%s', (_, tookMs, countsMs) => {
+    const { cycle, nodes, transfers, running, enter, finish, at } = rig(1024 * MIB);
+    nodes.isAnyShared = true;
+    for (const ms of tookMs) {
+      enter('earlier', MIB / 2);
+      at(cycle.nowMs + ms);
+      finish('earlier');
+    }
+    const startedMs = cycle.nowMs;
+    enter('slow', 3 * MIB);
+    enter('queued', MIB / 2);
+    const runningAfter = (ms: number) => {
+      at(startedMs + ms);
+      transfers.tick();
+      return [...running.keys()];
+    };
+    expect(runningAfter(countsMs)).toEqual(['slow']);
+    expect(runningAfter(countsMs + 1)).toEqual(['slow', 'queued']);
+  });
+
   it('a transfer larger than the whole budget is admitted if it is alone', () => {
     const { running, refused, enter } = rig(MIB);
     enter('a', 8 * MIB);

@@ -50,6 +50,8 @@ export class Transfers {
   private readonly sharedWindow = new NodeWindow(weightOfBytes(WINDOW_BYTES / 16));
   /** The transfers that count in the shared window: those that have neither finished nor stalled. */
   private readonly counted = new Set<Started>();
+  /** How long the last two transfers took. One of them may have stalled, so the shorter time is the usual one. */
+  private lastTookMs: readonly [number, number] = [0, 0];
   private readonly nodes: Nodes;
   private readonly cycle: Cycle;
   private readonly admission: Admission;
@@ -94,8 +96,10 @@ export class Transfers {
 
   /** Makes room although no transfer has finished: a node may have fallen silent, or a transfer may have stalled. */
   tick(): void {
-    // No queue explains so long a wait. A frame was probably lost, and the transfer puts no load on the nodes.
-    const stalledMs = Math.max(LONG_QUEUE_MS, 2 * this.sharedWindow.queueMs);
+    // Neither a queue nor a slow link explains so long a wait. A frame was probably lost, and the transfer puts no
+    // load on the nodes.
+    const usualMs = Math.max(this.sharedWindow.queueMs, Math.min(...this.lastTookMs));
+    const stalledMs = Math.max(LONG_QUEUE_MS, 2 * usualMs);
     for (const started of this.counted)
       if (this.cycle.nowMs - started.startedMs > stalledMs) this.stopCounting(started);
     this.startNext();
@@ -137,6 +141,7 @@ export class Transfers {
       this.counted.add(started);
       transfer.start(() => {
         this.stopCounting(started);
+        this.lastTookMs = [this.lastTookMs[1], this.cycle.nowMs - started.startedMs];
         this.sharedWindow.recordReply(started.startedMs, this.cycle.nowMs, weight);
         this.windowBytes -= transfer.bytes;
         this.admission.transfers.add(tenant, -transfer.bytes);
