@@ -30,25 +30,44 @@ interface Sent {
 /** A coordinator has forgotten a write by then, and the reads of a snapshot, which alone come in large numbers. */
 const REMEMBERED_MS = { write: 62_000, read: 5_000 };
 
+/** The smallest window of a node. */
+const QUEUE_MIN = 16;
+
+/** The requests of one coordinator to one node. */
+interface Link {
+  /** The unanswered ones, by id. */
+  readonly sent: Map<number, Sent>;
+  /** When a reply last found a queue. */
+  readonly queuedMs: Record<Work, number>;
+}
+
 /** Counts, from the frames on the bus, the reads and writes for which a coordinator is waiting at each node. */
 export class QueuedRequests {
-  /** When each unanswered request was sent, by coordinator, node and id. */
-  private readonly links = new PairMap<string, string, Map<number, Sent>>();
+  private readonly links = new PairMap<string, string, Link>();
 
   onRequest(id: number, work: Work, { from, to }: Frame, nowMs: number): void {
-    const sent = this.links.get(from, to) ?? new Map<number, Sent>();
-    this.links.set(from, to, sent.set(id, { work, sentMs: nowMs }));
+    const link = this.links.get(from, to) ?? { sent: new Map(), queuedMs: { read: -1, write: -1 } };
+    link.sent.set(id, { work, sentMs: nowMs });
+    this.links.set(from, to, link);
   }
 
-  onDelivery(frame: Frame): void {
-    const sent = this.links.get(frame.to, frame.from);
-    if (sent === undefined || sent.size === 0 || !frame.carries(ENDINGS)) return;
+  onDelivery(frame: Frame, nowMs: number): void {
+    const link = this.links.get(frame.to, frame.from);
+    if (link === undefined || link.sent.size === 0 || !frame.carries(ENDINGS)) return;
+    for (const work of ['read', 'write'] as const)
+      if (hasQueue(link, work, nowMs)) link.queuedMs[work] = nowMs;
     for (const message of frame.messages)
-      if (ENDINGS.includes(message.kind) && 'id' in message) sent.delete(message.id);
+      if (ENDINGS.includes(message.kind) && 'id' in message) link.sent.delete(message.id);
   }
 
-  count(coordinator: string, node: string, work: Work, nowMs: number): number {
-    const sent = this.links.get(coordinator, node)?.values() ?? [];
-    return [...sent].filter((each) => each.work === work && nowMs - each.sentMs < REMEMBERED_MS[work]).length;
+  /** Returns whether enough requests to fill a window have waited at the node at some time since `sinceMs`. */
+  hadQueue(coordinator: string, node: string, work: Work, sinceMs: number, nowMs: number): boolean {
+    const link = this.links.get(coordinator, node);
+    return link !== undefined && (link.queuedMs[work] >= sinceMs || hasQueue(link, work, nowMs));
   }
+}
+
+function hasQueue({ sent }: Link, work: Work, nowMs: number): boolean {
+  const isWaiting = (each: Sent): boolean => each.work === work && nowMs - each.sentMs < REMEMBERED_MS[work];
+  return sent.size >= QUEUE_MIN && [...sent.values()].filter(isWaiting).length >= QUEUE_MIN;
 }

@@ -11,8 +11,6 @@ import type { Tally } from './tally.ts';
 
 /** How long a client waits beyond the request's timeout before it gives up. */
 const GRACE_MS = 200;
-/** The smallest window of a node. */
-const QUEUE_MIN = 16;
 /** Failures that no run may produce: no state machine throws, and no key has that many superseded writes. */
 const IMPOSSIBLE_RESULTS = /^(?:internal|history_full)/;
 
@@ -101,7 +99,7 @@ export class Calls {
       result.startsWith('overloaded') &&
       hasManyRequests(shape) &&
       hasRoomForHints(shape) &&
-      !this.hasQueueAtOwner(key, call) &&
+      !this.hadQueueAtOwner(key, call) &&
       !canFillWindow(plan)
     )
       blame('liveness', `${call.coordinator} reported overload with only ${this.inFlight + 1} requests`);
@@ -120,14 +118,14 @@ export class Calls {
 
   /**
    * Even a few clients can fill an owner's window (rule 58): with copies that they do not wait for, or with the lost reads of
-   * one wide snapshot. Reads and writes have separate windows.
+   * one wide snapshot. Reads and writes have separate windows. The queue may have emptied just before the response.
    */
-  private hasQueueAtOwner({ key }: PlanKey, { request, coordinator, ring }: ClientCall): boolean {
+  private hadQueueAtOwner({ key }: PlanKey, { request, coordinator, ring, sentMs }: ClientCall): boolean {
     const { queued, story } = this.options;
     if (ring === undefined) return false;
     const work = request.kind === 'get' ? 'read' : 'write';
-    return ownersIn(ring, key).some(
-      (owner) => queued.count(coordinator, owner, work, story.world.nowMs) >= QUEUE_MIN,
+    return ownersIn(ring, key).some((owner) =>
+      queued.hadQueue(coordinator, owner, work, sentMs, story.world.nowMs),
     );
   }
 }

@@ -269,7 +269,7 @@ class Run {
       const isBetweenNodes = nodes.has(frame.from) && nodes.has(frame.to);
       if ((!isBetweenNodes || watch.isAnyoneFilling) && frame.carries(TRANSFER_KINDS))
         transfers.onDelivery(frame, world.nowMs);
-      if (!isBetweenNodes) queued.onDelivery(frame);
+      if (!isBetweenNodes) queued.onDelivery(frame, world.nowMs);
       onDelivery(frame);
     };
   }
