@@ -38,15 +38,30 @@ export function mustSucceed(input: {
   if (step.quorum.timeoutMs < enoughMs) return false;
   const nodes = watch.topologies.newest?.topology.members.filter(({ name }) => calm.isUp(name)).length ?? 0;
   const isQuiet = calm.isSettled && areHintsDelivered(input);
+  const mayBeStale = mayHaveFoundStaleReplicas(call, watch);
   // Which nodes can be fallbacks differs between topologies, so during a change only the owners count.
-  return calm.quorums.every((each) => suffices(call, each, calm.isSettled ? nodes : each.owners, isQuiet));
+  return calm.quorums.every((each) =>
+    suffices(call, each, calm.isSettled ? nodes : each.owners, { isQuiet, mayBeStale }),
+  );
+}
+
+/**
+ * `stale_replicas` promises that a write had no effect. A new topology takes that certainty away (rule 14), so a write
+ * that then waits for lost data ends with `timeout`.
+ */
+function mayHaveFoundStaleReplicas({ response, sentMs }: ClientCall, watch: ReplicaWatch): boolean {
+  const code = response?.kind === 'failed' ? response.failure.code : undefined;
+  return (
+    code === 'stale_replicas' ||
+    (code === 'timeout' && watch.losses.hasAny && watch.lastTopologyMs >= sentMs - SETTLED_MS)
+  );
 }
 
 function suffices(
   call: ClientCall,
   { replicas, owners }: Available,
   nodes: number,
-  isQuiet: boolean,
+  { isQuiet, mayBeStale }: { readonly isQuiet: boolean; readonly mayBeStale: boolean },
 ): boolean {
   const { request } = call;
   const { sloppy } = request.quorum;
@@ -64,8 +79,7 @@ function suffices(
   const readsFirst = request.writeKind.kind !== 'plain';
   // The writes to be superseded may be on an owner that is down, or lost with a disk.
   const mayNeedRead = readsFirst || (request.context !== undefined && isTruncated(request.context));
-  if (mayNeedRead && call.response?.kind === 'failed' && call.response.failure.code === 'stale_replicas')
-    return canWrite && owners === replicas && isQuiet;
+  if (mayNeedRead && mayBeStale) return canWrite && owners === replicas && isQuiet;
   return canWrite && (!readsFirst || canRead);
 }
 
