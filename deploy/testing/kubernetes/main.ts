@@ -64,6 +64,9 @@ function startOwnCluster(): void {
   pauseArchive();
   const archives = [...natsArchives(), ...circletArchives(tag)];
   run(CLUSTER_SH, 'up', ...archives.map(({ file }) => file));
+  // An overlay that has outlived its cluster names Secrets that the new one lacks.
+  const isInstalled = spawnSync(CLUSTER_SH, ['kubectl', 'get', 'namespace', NAMESPACE]).status === 0;
+  if (!isInstalled) rmSync(WORK, { recursive: true, force: true });
 }
 
 function giveImages(): void {
