@@ -32,6 +32,7 @@ export class Process {
   private readonly time: VirtualTime;
   private readonly rate: number;
   private state: 'running' | 'frozen' | 'dead' = 'running';
+  private isBlocked = false;
   private backlog: (() => void)[] = [];
   private alarm = 0;
   private jumpedMs = 0;
@@ -70,8 +71,8 @@ export class Process {
   }
 
   run(work: () => void): void {
-    if (this.state === 'running') work();
-    else if (this.state === 'frozen') this.backlog.push(work);
+    if (this.state === 'running' && !this.isBlocked) work();
+    else if (this.state !== 'dead') this.backlog.push(work);
   }
 
   end(): void {
@@ -96,6 +97,19 @@ export class Process {
   thaw(): void {
     if (this.state !== 'frozen') return;
     this.state = 'running';
+    this.runBacklog();
+  }
+
+  /** Queues all work for a while, as a system call does. A freeze outlasts it. */
+  block(ms: number): void {
+    this.isBlocked = true;
+    this.time.after(ms, () => {
+      this.isBlocked = false;
+      this.runBacklog();
+    });
+  }
+
+  private runBacklog(): void {
     const { backlog } = this;
     this.backlog = [];
     for (const work of backlog) this.run(work);

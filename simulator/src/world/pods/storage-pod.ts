@@ -188,13 +188,12 @@ export class StoragePod extends Pod {
     };
   }
 
-  /** Freezes the process after a commit, and holds the commit's effects for as long. */
+  /** Blocks the process after a commit, and holds the commit's effects for as long. */
   private block(process: Process, ms: number): PendingSync {
     return {
       start: (done) => {
-        process.freeze();
+        process.block(ms);
         process.run(() => done(undefined));
-        this.env.time.after(ms, () => process.thaw());
       },
       finish: () => undefined,
       mayOvertake: () => false,
