@@ -93,3 +93,15 @@ it('a burst that fills all places is served whole by nodes that take 100 ms to s
   story.world.run(5_000);
   expect(burst.counts).toEqual({ ok: 1_990 });
 });
+
+it('in a lasting overload, writes start early enough that a pause of two owners causes no timeout', () => {
+  const story = clusterOf(300, 1);
+  const busy = new Application(story, { bucket: 'busy' }).every(2, put);
+  story.world.run(8_000);
+  for (const node of ['n1', 'n2']) story.world.freeze(node);
+  story.world.run(2_000);
+  for (const node of ['n1', 'n2']) story.world.thaw(node);
+  story.world.run(4_000);
+  // The writes that begin while both are silent find no quorum.
+  expect(Object.keys(busy.failures).toSorted()).toEqual(['overloaded', 'quorum_unavailable']);
+});
