@@ -38,7 +38,7 @@ export function mustSucceed(input: {
   if (step.quorum.timeoutMs < enoughMs) return false;
   const nodes = watch.topologies.newest?.topology.members.filter(({ name }) => calm.isUp(name)).length ?? 0;
   const isQuiet = calm.isSettled && areHintsDelivered(input);
-  const mayBeStale = mayHaveFoundStaleReplicas(call, watch);
+  const mayBeStale = mayHaveFoundStaleReplicas(call, key, watch);
   // Which nodes can be fallbacks differs between topologies, so during a change only the owners count.
   return calm.quorums.every((each) =>
     suffices(call, each, calm.isSettled ? nodes : each.owners, { isQuiet, mayBeStale }),
@@ -49,11 +49,15 @@ export function mustSucceed(input: {
  * `stale_replicas` promises that a write had no effect. A new topology takes that certainty away (rule 14), so a write
  * that then waits for lost data ends with `timeout`.
  */
-function mayHaveFoundStaleReplicas({ response, sentMs }: ClientCall, watch: ReplicaWatch): boolean {
+function mayHaveFoundStaleReplicas(
+  { response, sentMs }: ClientCall,
+  { key }: PlanKey,
+  watch: ReplicaWatch,
+): boolean {
   const code = response?.kind === 'failed' ? response.failure.code : undefined;
   return (
     code === 'stale_replicas' ||
-    (code === 'timeout' && watch.losses.hasAny && watch.lastTopologyMs >= sentMs - SETTLED_MS)
+    (code === 'timeout' && watch.losses.hasLossSince(key, 0) && watch.lastTopologyMs >= sentMs - SETTLED_MS)
   );
 }
 
