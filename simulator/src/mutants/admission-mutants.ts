@@ -121,17 +121,6 @@ export const ADMISSION_MUTANTS: readonly Mutant[] = [
     },
   },
   {
-    name: 'overloaded-writes-start-late',
-    breaks: 'rule 58: under overload, a pause makes writes time out with an unknown outcome',
-    file: 'coordinator/src/core/admission/dispatcher.ts',
-    from: 'this.isOverloadLasting ? timeoutMs / 4 : 0',
-    to: 'this.isOverloadLasting ? timeoutMs / 400 : 0',
-    killedBy: {
-      file: 'simulator/src/scenarios/admission/alone.long.test.ts',
-      title: 'in a lasting overload, writes start early enough that a pause of two owners causes no timeout',
-    },
-  },
-  {
     name: 'busy-lead-ends-a-pending-write',
     breaks: 'rule 31: overload leaves an atomic write with an unknown outcome',
     file: 'coordinator/src/core/atomic/consensus.ts',

@@ -3,7 +3,7 @@ import { positionOf, prefixOf, vnodeOf } from '@circlet/shared/ring/position.ts'
 import { must } from '@circlet/shared/assert.ts';
 import { contended, type Failure, overloaded } from '../client.ts';
 import type { ClusterState } from '../cluster/cluster-state.ts';
-import { LONG_QUEUE_MS, type Work } from '../cluster/node-window.ts';
+import type { Work } from '../cluster/node-window.ts';
 import type { Cycle } from '../cycle.ts';
 import { callback, Failed, type Flow } from '../flow/flow.ts';
 import type { Scheduler } from '../flow/scheduler.ts';
@@ -146,13 +146,9 @@ export class Dispatcher {
     const full = this.nodes.tryPass(ticket, weight, ofNodes);
     if (full === undefined) return;
     if (work === 'write') this.cycle.log('debug', 'write_window_full');
-    // In a lasting overload, every write starts at its last moment. It must then outlast a lead that pauses, which costs a
-    // quarter of the timeout (rule 14), and pass long queues again.
-    const leadMs =
-      work === 'write' && full.queueMs >= LONG_QUEUE_MS && this.isOverloadLasting ? timeoutMs / 4 : 0;
     yield* this.wait(
       ticket,
-      { cause: 'nodes', untilMs: lastStartMs(needs, full.queueMs) - leadMs, failure: overloaded(outcome) },
+      { cause: 'nodes', untilMs: lastStartMs(needs, full.queueMs), failure: overloaded(outcome) },
       (start) => this.nodes.enqueue(full, { ticket, tenant, weight, needs: ofNodes, start }),
     );
     checkRoom();
@@ -252,12 +248,6 @@ export class Dispatcher {
   private isCrowded({ tenant, places: own }: Ticket): boolean {
     const { places, waiting } = this.admission;
     return !places.fits(tenant, own, places.used - waiting - own, STALLED_SHARE * places.max);
-  }
-
-  /** It is false while a burst arrives, whose requests may all be served if they can wait long enough. */
-  private get isOverloadLasting(): boolean {
-    const [oldest] = this.waits;
-    return oldest !== undefined && this.cycle.nowMs - oldest.sinceMs > LONG_QUEUE_MS;
   }
 
   private refusal(failure: Failure): Failed {

@@ -94,14 +94,31 @@ it('a burst that fills all places is served whole by nodes that take 100 ms to s
   expect(burst.counts).toEqual({ ok: 1_990 });
 });
 
-it('in a lasting overload, writes start early enough that a pause of two owners causes no timeout', () => {
+it('a steady queue that the nodes serve in time gets no 429', () => {
   const story = clusterOf(300, 1);
+  const busy = new Application(story, { bucket: 'busy' }).flood(580, put);
+  story.world.run(10_000);
+  expect(Object.keys(busy.counts)).toEqual(['ok']);
+});
+
+it('a burst that takes a second to arrive is served whole', () => {
+  const story = clusterOf(300, 1);
+  const burst = new Application(story, { bucket: 'busy' });
+  for (let i = 0; i < 900; i++) {
+    burst.send(put);
+    story.world.run(1);
+  }
+  story.world.run(5_000);
+  expect(burst.counts).toEqual({ ok: 900 });
+});
+
+it('in a lasting overload, a node that pauses makes no put time out', () => {
+  const story = clusterOf(150, 1);
   const busy = new Application(story, { bucket: 'busy' }).every(2, put);
-  story.world.run(8_000);
-  for (const node of ['n1', 'n2']) story.world.freeze(node);
+  story.world.run(6_000);
+  story.world.freeze('n1');
   story.world.run(2_000);
-  for (const node of ['n1', 'n2']) story.world.thaw(node);
-  story.world.run(4_000);
-  // The writes that begin while both are silent find no quorum.
-  expect(Object.keys(busy.failures).toSorted()).toEqual(['overloaded', 'quorum_unavailable']);
+  story.world.thaw('n1');
+  story.world.run(5_000);
+  expect(Object.keys(busy.failures)).toEqual(['overloaded']);
 });
