@@ -374,7 +374,7 @@ export const ROUTES: { readonly [K in MessageKind]: Route<Extract<Message, { kin
     from: 'coordinator',
     requires: [],
     isUncounted: true,
-    handle: (node, _cycle, from, { id }) => node.options.backups?.list(addressOf(from), id),
+    handle: (node, _cycle, from, { id }) => node.backupBarrier.list(addressOf(from), id),
   },
   eventsRequest: {
     from: 'coordinator',

@@ -1,4 +1,4 @@
-import { expect, it } from 'vitest';
+import { expect, it, vi } from 'vitest';
 import { SteppedBackups } from '../../../testing/stepped-backups.ts';
 import type { Cycle } from '../effects.ts';
 import type { Store } from '../store/store.ts';
@@ -27,4 +27,11 @@ it('a rebuilt machine ends a hold that was still waiting for the other members',
   const backups = new SteppedBackups({} as Store);
   backups.hold.begin();
   expect(tickOfRebuiltMachine(backups).isHolding).toBe(false);
+});
+
+it('a member that has not ticked yet gives its host the topology before it asks for a listing', () => {
+  const backups = { tick: vi.fn<() => void>(), list: vi.fn<() => void>() };
+  const node = { options: { backups }, isMember: true, ring: { topology: {} } } as unknown as BarrierNode;
+  new BackupBarrier(node).list({ role: 'coordinator', name: 'c' }, 1);
+  expect(backups.tick).toHaveBeenCalledBefore(backups.list);
 });

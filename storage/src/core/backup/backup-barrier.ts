@@ -1,6 +1,7 @@
 import { must } from '@circlet/shared/assert.ts';
 import { toHex, Writer } from '@circlet/shared/codec/bytes.ts';
 import { type SipKey, siphash } from '@circlet/shared/hash/siphash.ts';
+import type { Address } from '@circlet/shared/host/machine.ts';
 import { leadsToWrite } from '@circlet/shared/protocol/coordinator-node/atomic.ts';
 import type { FrameHeader } from '@circlet/shared/protocol/frame.ts';
 import type { MessageOf } from '@circlet/shared/protocol/message.ts';
@@ -125,6 +126,13 @@ export class BackupBarrier {
     this.gathering = { own, topology, isInvitation, holds, lastHeardMs: cycle.now.monoMs };
     this.announce(cycle, this.gathering);
     this.cutIfAllHold(cycle, this.gathering);
+  }
+
+  /** The request can come before the first tick, from which the host learns the generation whose backups it lists. */
+  list(to: Address, id: number): void {
+    const { ring, isMember, options } = this.node;
+    if (ring !== undefined && isMember) options.backups?.tick(ring.topology);
+    options.backups?.list(to, id);
   }
 
   onHold(cycle: Cycle, { name, boot }: FrameHeader, message: MessageOf<'backupHold'>): void {

@@ -22,7 +22,7 @@ export interface Backups {
   readonly hold: Hold;
   /** Whether there are backups with data of a cluster of this name. Undefined until the host has looked. */
   readonly hasEarlierData: boolean | undefined;
-  /** Runs once a second while the node is a member. */
+  /** Runs once a second and before a listing, while the node is a member. */
   tick(topology: Topology): void;
   /** Starts a backup, unless one is already running. It is a part of `group` only if the hold lasts to its end. */
   begin(topology: Topology, group?: BackupGroup): void;
