@@ -84,6 +84,26 @@ describe('backup', () => {
     expect(result.stderr).toContain('not a complete cluster backup');
   });
 
+  const unlisted = respond(409, { code: 'backup_refused', status: 409, detail: 'The bucket is slow.' });
+
+  test.each([
+    ['once still finds its backup complete', clusterList([]), EXIT.ok, /^$/],
+    ['twice backs up, and says that it cannot tell', unlisted, EXIT.failure, /bucket is slow.*is unknown/s],
+  ])('backup --all whose first listing fails %s', async (_, second, code, stderr) => {
+    const before = backupList(node('a'));
+    proxy.next(
+      before,
+      unlisted,
+      second,
+      before,
+      respond(202, node('a')),
+      backupList(done('a')),
+      clusterList([], []),
+    );
+    const result = await run('--all', '--require-complete');
+    expect(result).toMatchObject({ code, stderr: expect.stringMatching(stderr) });
+  });
+
   test('backup --all waits while NATS restarts, and does not take an earlier backup for the new one', async () => {
     const refusal = respond(409, {
       code: 'backup_refused',

@@ -1,6 +1,7 @@
 import { existsSync } from 'node:fs';
 import type { Backup, ClusterBackup } from '@circlet/api/backups.ts';
 import { CircletError } from '@circlet/client/index.ts';
+import { pause } from '@circlet/client/transport/retry.ts';
 import type { Command } from 'commander';
 import { AdminClient, type AdminOptions } from '../support/admin.ts';
 import { type BackupResult, makeBackups } from '../backups/make.ts';
@@ -27,6 +28,7 @@ interface Options extends AdminOptions {
 }
 
 const PROGRESS_EVERY_MS = 5_000;
+const LIST_AGAIN_MS = 1_000;
 
 export function addBackup(program: Command): void {
   const command = program
@@ -120,7 +122,7 @@ async function verify(location: string, { o }: Options): Promise<void> {
 async function make(client: AdminClient, options: Options, names: readonly string[]): Promise<void> {
   const isAll = options.all === true;
   const wanted = isAll ? (await explainingBackup(client.backups())).map(({ name }) => name) : names;
-  const before = isAll ? await clusterBackups(client, () => undefined) : undefined;
+  const before = isAll ? await earlierClusterBackups(client) : undefined;
   warnOnSignal(() =>
     sayError('interrupted. Backups that have started continue: "circlet backup" shows them.'),
   );
@@ -140,26 +142,39 @@ async function make(client: AdminClient, options: Options, names: readonly strin
   const made = isAll ? (await clusterBackups(client, sayWarning))?.slice(-1).filter(isNew) : undefined;
   await show(options, ended, made);
   const unsuccessful = ended.filter(({ outcome }) => outcome !== 'done');
-  if (unsuccessful.length > 0 && made?.length === 0) sayWarning('no cluster backup was made.');
+  const isKnown = before !== undefined && made !== undefined;
+  if (unsuccessful.length > 0 && isKnown && made.length === 0) sayWarning('no cluster backup was made.');
   if (unsuccessful.length > 0) throw new Failure(unsuccessful.map(failureText).join(' '), EXIT.failure);
   if (!isAll || made?.[0]?.complete === true) return;
-  const why =
-    made?.[0]?.degraded === true
-      ? printable(
-          `${made[0].missing.join(', ')} took no part in the cluster backup: run it again when "circlet wait" returns.`,
-        )
-      : made?.[0]?.torn === true
-        ? TORN
-        : NOT_COMPLETE;
+  const why = isKnown ? whyNotComplete(made[0]) : UNKNOWN;
   if (options.requireComplete === true) throw new Failure(why, EXIT.failure);
   if (made !== undefined) sayWarning(why);
 }
 
+function whyNotComplete(made: ClusterBackup | undefined): string {
+  if (made?.degraded !== true) return made?.torn === true ? TORN : NOT_COMPLETE;
+  return printable(
+    `${made.missing.join(', ')} took no part in the cluster backup: run it again when "circlet wait" returns.`,
+  );
+}
+
+const UNKNOWN =
+  'every node has a backup, but whether they are a complete cluster backup is unknown, because a listing failed. ' +
+  '"circlet backup" lists them.';
 const TORN =
   'the cluster backup is torn: look for backup_torn or row_suspect in the logs of the nodes, and run it again.';
 const NOT_COMPLETE =
   'every node has a backup, but they are not a complete cluster backup. That needs nodes of this release that share one ' +
   'location and start together. If they do, run it again.';
+
+/** Only this listing tells the new backup from earlier ones, so it gets a second try. */
+async function earlierClusterBackups(client: AdminClient): Promise<readonly ClusterBackup[] | undefined> {
+  const failures: string[] = [];
+  const backups = await clusterBackups(client, (failure) => failures.push(failure));
+  if (failures.length === 0) return backups;
+  await pause(LIST_AGAIN_MS);
+  return await clusterBackups(client, sayWarning);
+}
 
 /** Returns undefined if they cannot be listed. The state of the nodes' backups is of use even then. */
 async function clusterBackups(
