@@ -52,7 +52,9 @@ async function stageFor(driver: Driver, stack: AsyncDisposableStack): Promise<St
     start(driver, { op, client: bucket, urls: [proxy.url], token: 'secret', bucket, key: 'k', ...given });
   const call: Stage['call'] = (op, given) => begin(op, given).done;
   stack.defer(async () => void (await call('close')));
-  return { call, begin, proxy, newProxy, newRelay, direct, bucket, brokenUrl: broken.url };
+  // Python and Go keep trying until the deadline. JavaScript stops after six attempts, which a deadline would race.
+  const inVain = driver === DRIVERS.JavaScript ? {} : { deadline: 6 };
+  return { call, begin, proxy, newProxy, newRelay, direct, bucket, brokenUrl: broken.url, inVain };
 }
 
 /** Returns an https URL that leads to the proxy. */

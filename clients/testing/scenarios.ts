@@ -29,6 +29,8 @@ export interface Stage {
   readonly bucket: string;
   /** A cluster that has lost three of its five nodes. */
   readonly brokenUrl: string;
+  /** The options for a call whose every attempt fails, so that it ends with the error of an attempt. */
+  readonly inVain: Partial<Command>;
 }
 
 /** The keys of the bucket `listed`, which fill more than a page. */
@@ -36,8 +38,6 @@ export const LISTED_KEYS = range(1005).map((i) => `day ${1000 + i}`);
 
 export const ATOMIC = { atomic: true };
 export const ONE = { atomic: true, value: 1 };
-/** Python and Go keep trying until the deadline. This one leaves JavaScript time for its six attempts. */
-const IN_VAIN = { deadline: 6 };
 export const ODD_KEY = 'a b+c/../%2F?#&=ü\u2028\u0085😀';
 export const problem = (status: number, code: string, fields: object): Fault =>
   respond(
@@ -144,7 +144,7 @@ export const SCENARIOS: Record<string, (stage: Stage) => Promise<void>> = {
     expect(proxies.flatMap(({ seen }) => seen)).toHaveLength(2);
   },
 
-  async "a proxy's response is never taken for a coordinator's"({ call, proxy }) {
+  async "a proxy's response is never taken for a coordinator's"({ call, proxy, inVain }) {
     const statuses = [200, 204, 300, 302, 304, 307, 404, 412];
     proxy.fault = ({ path }) =>
       respond(
@@ -154,7 +154,7 @@ export const SCENARIOS: Record<string, (stage: Stage) => Promise<void>> = {
       );
     const calls = statuses.flatMap((status) =>
       (['get', 'has', 'holder', 'set', 'touch'] as const).map((op) =>
-        call(op, { ...ONE, ...IN_VAIN, key: `status-${status}/${op}`, ...(op === 'touch' && { ttl: 9 }) }),
+        call(op, { ...ONE, ...inVain, key: `status-${status}/${op}`, ...(op === 'touch' && { ttl: 9 }) }),
       ),
     );
     await Promise.all(
@@ -163,12 +163,12 @@ export const SCENARIOS: Record<string, (stage: Stage) => Promise<void>> = {
     expect(proxy.seen.map(({ path }) => path)).not.toContain('/status-200/login');
   },
 
-  async 'an update never takes a read that met silence for a missing value'({ call, proxy }) {
+  async 'an update never takes a read that met silence for a missing value'({ call, proxy, inVain }) {
     await call('set', { value: [1] });
     proxy.failNext('GET', unanswered(0), unanswered(1), unanswered(0));
     expect(await call('add', { merge: true, value: [2] })).toEqual([1, 2]);
     proxy.fault = ({ method }) => (method === 'GET' ? unanswered(0) : undefined);
-    await expectFailure(call('add', { ...IN_VAIN, merge: true, value: [3] }), {
+    await expectFailure(call('add', { ...inVain, merge: true, value: [3] }), {
       code: 'timeout',
       unknown: false,
     });
@@ -180,13 +180,14 @@ export const SCENARIOS: Record<string, (stage: Stage) => Promise<void>> = {
     call,
     proxy,
     brokenUrl,
+    inVain,
   }) {
     proxy.target = brokenUrl;
     const added = await Promise.all(
       range(20).map((i) => call('add', { key: `k${i}`, merge: true, value: [i] })),
     );
     expect(added).toEqual(range(20).map((i) => [i]));
-    await expectFailure(call('keys', IN_VAIN), { code: 'incomplete_listing' });
+    await expectFailure(call('keys', inVain), { code: 'incomplete_listing' });
   },
 
   async 'a counter, a watch and a wait for a lock are right after random faults'({
