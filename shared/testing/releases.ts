@@ -4,6 +4,7 @@ import third from './releases/44b1ef3.json' with { type: 'json' };
 import fourth from './releases/5fc0820.json' with { type: 'json' };
 import fifth from './releases/cabb4f8.json' with { type: 'json' };
 import sixth from './releases/bfeb381.json' with { type: 'json' };
+import seventh from './releases/b59213b.json' with { type: 'json' };
 
 /** The released commits. Three builds called themselves 0.1.0, so the changelog names them by their store format. */
 export const RELEASE = {
@@ -13,10 +14,11 @@ export const RELEASE = {
   v020: '5fc08206',
   v030: 'cabb4f8f',
   v040: 'bfeb3816',
+  v050: 'b59213b7',
 } as const;
 
 /** `npm run verify -- compatibility` runs the tests of each release from 0.2.0 to this one against today's code. */
-export const LAST_RELEASE: string = RELEASE.v040;
+export const LAST_RELEASE: string = RELEASE.v050;
 
 /** A release, with the messages that it added. */
 export interface Release {
@@ -25,4 +27,4 @@ export interface Release {
   readonly frames: readonly { readonly kind: string; readonly hex: string; readonly says: string }[];
 }
 
-export const RELEASES: readonly Release[] = [first, second, third, fourth, fifth, sixth];
+export const RELEASES: readonly Release[] = [first, second, third, fourth, fifth, sixth, seventh];
