@@ -7,9 +7,10 @@ import { wireLayout } from '@circlet/shared/protocol/message.ts';
 import { anyHeader, anyKinds } from '@circlet/shared/testing/messages.ts';
 import { RELEASES } from '@circlet/shared/testing/releases.ts';
 import * as fc from 'fast-check';
+import { logEventsIn } from '../compatibility/log-events.ts';
 
 /**
- * Records the layouts and sample frames of the messages and fields that no earlier release has, for the compatibility tests
+ * Records the layouts and sample frames of the messages and fields that no earlier release has, and the log events, for the compatibility tests
  * of all later releases. Run it on the release commit, and add the commit and the file to shared/testing/releases.ts.
  */
 const layouts = wireLayout()
@@ -34,4 +35,8 @@ const commit = execFileSync('git', ['rev-parse', 'HEAD'], { encoding: 'utf8' }).
 writeFileSync(
   join(import.meta.dirname, `../../shared/testing/releases/${commit.slice(0, 7)}.json`),
   `${JSON.stringify({ commit, layouts, frames }, undefined, 2)}\n`,
+);
+writeFileSync(
+  join(import.meta.dirname, '../compatibility/released-log-events.json'),
+  `${JSON.stringify(logEventsIn(join(import.meta.dirname, '../..')), undefined, 2)}\n`,
 );

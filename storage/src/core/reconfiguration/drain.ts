@@ -138,7 +138,8 @@ export class Drain {
   private report(cycle: Cycle, status: string): void {
     if (status === this.status) return;
     this.status = status;
-    cycle.effects.push(log('info', 'draining', { cycle: status }));
+    // Both names are released.
+    cycle.effects.push(log('info', 'draining', { step: status, cycle: status }));
   }
 }
 
