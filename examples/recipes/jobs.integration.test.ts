@@ -18,7 +18,12 @@ function setUp() {
   const errors: unknown[] = [];
   const stop = new AbortController();
   onTestFinished(() => stop.abort());
-  const start = ({ url = cluster.url, leaseMs = 600_000, run = async (_tries: number) => {} } = {}) =>
+  const start = ({
+    url = cluster.url,
+    leaseMs = 600_000,
+    concurrency = 8,
+    run = async (_tries: number) => {},
+  } = {}) =>
     work<number>(
       connect({ url, retry: false }).atomic(jobs.name),
       (body, tries) => {
@@ -26,7 +31,7 @@ function setUp() {
         return run(tries);
       },
       stop.signal,
-      { leaseMs, retryMs: 100, onError: (error) => void errors.push(error) },
+      { leaseMs, concurrency, retryMs: 100, onError: (error) => void errors.push(error) },
     );
   const untilEmpty = () => expect.poll(() => all(jobs.keys()), { timeout: 60_000 }).toEqual([]);
   return { jobs, runs, errors, stop, start, untilEmpty };
@@ -57,6 +62,81 @@ it('a job that fails runs again, after a wait that doubles', async () => {
   expect(runs.map(({ tries }) => tries)).toEqual([1, 2, 3, 4]);
   expect(Number(runs[3]?.at) - Number(runs[2]?.at)).toBeGreaterThanOrEqual(400);
   expect(errors).toHaveLength(3);
+});
+
+/** A run that lasts until the test ends it. */
+function slowRun() {
+  const { promise, resolve, reject } = Promise.withResolvers<void>();
+  onTestFinished(() => resolve());
+  return { run: () => promise, succeed: resolve, fail: () => reject(new Error('down')) };
+}
+
+const PATIENTLY = { timeout: 60_000 };
+const LOST = { message: expect.stringContaining('lost its lease') };
+
+it('a job that outlasts its first lease runs once, although a renewal loses its response', async () => {
+  const { jobs, runs, errors, start, untilEmpty } = setUp();
+  const proxy = await proxyTo(cluster.url);
+  proxy.relay = (chunks) => chunks;
+  const { run, succeed } = slowRun();
+  await jobs.create('a', job(1));
+  void start({ url: proxy.url, leaseMs: 6_000, run });
+  await expect.poll(() => runs, PATIENTLY).toHaveLength(1);
+  proxy.failNext('PUT', loseResponse);
+  await expect.poll(async () => (await jobs.get('a'))?.dueAt, PATIENTLY).toBeGreaterThan(Date.now() + 13_000);
+  succeed();
+  await untilEmpty();
+  expect(runs).toHaveLength(1);
+  expect(errors).toMatchObject([{ outcome: 'unknown' }]);
+});
+
+/** Two workers run one job, which is stored as 0.5.0 left it after a try. Each ends with its run. */
+async function afterLostLease() {
+  const { jobs, runs, errors, stop, start } = setUp();
+  const [first, second] = [slowRun(), slowRun()];
+  await jobs.create('a', { dueAt: 0, tries: 1, body: 1 });
+  const ended = start({ run: first.run, concurrency: 1 });
+  await expect.poll(() => runs, PATIENTLY).toHaveLength(1);
+  await jobs.update('a', (claimed) => ({ ...job(1), ...claimed, dueAt: 0 }));
+  void start({ run: second.run });
+  await expect.poll(() => runs, PATIENTLY).toHaveLength(2);
+  stop.abort();
+  return { jobs, errors, first, ended };
+}
+
+it('a run that has lost its lease reports that, and its success ends the job', async () => {
+  const { jobs, errors, first, ended } = await afterLostLease();
+  first.succeed();
+  await ended;
+  expect(await jobs.has('a')).toBe(false);
+  expect(errors).toMatchObject([LOST]);
+});
+
+it('a run that has lost its lease and fails leaves the lease of the next run', async () => {
+  const { jobs, errors, first, ended } = await afterLostLease();
+  const claimed = await jobs.get('a');
+  first.fail();
+  await ended;
+  expect(await jobs.get('a')).toEqual(claimed);
+  expect(errors).toMatchObject([{ message: 'down' }, LOST]);
+});
+
+it.each([
+  ['a new job with the same id and body', 'succeed', () => job(1)],
+  ['a new job with the same id and body', 'fail', () => job(1)],
+  ['a job whose body was changed', 'succeed', (claimed = job(1)) => ({ ...claimed, body: 2 })],
+] as const)('%s stays when earlier runs %s', async (_what, outcome, change) => {
+  const { jobs, runs, errors, stop, start } = setUp();
+  const slow = slowRun();
+  await jobs.create('a', job(1));
+  const ended = start({ run: slow.run });
+  await expect.poll(() => runs, PATIENTLY).toHaveLength(1);
+  stop.abort();
+  const stored = await jobs.update('a', change);
+  slow[outcome]();
+  await ended;
+  expect(await jobs.get('a')).toEqual(stored);
+  expect(errors).not.toContainEqual(expect.objectContaining(LOST));
 });
 
 it('the job of a killed worker runs again when its lease has ended', async () => {

@@ -1,5 +1,5 @@
 import { setTimeout as sleep } from 'node:timers/promises';
-import { inspect } from 'node:util';
+import { inspect, isDeepStrictEqual } from 'node:util';
 import type { AtomicBucket, Entry } from 'circlet/client';
 
 export interface Job<Body> {
@@ -7,7 +7,11 @@ export interface Job<Body> {
   readonly dueAt: number;
   readonly tries: number;
   readonly body: Body;
+  /** The ETag before the first claim. It tells this job from a new one with the same id. */
+  readonly origin?: string;
 }
+
+type Known<Body> = Pick<Entry<Job<Body>>, 'etag' | 'value'>;
 
 export function job<Body>(body: Body, delayMs = 0): Job<Body> {
   return { dueAt: Date.now() + delayMs, tries: 0, body };
@@ -18,6 +22,36 @@ function isJob(value: Partial<Job<unknown>> | null): boolean {
 }
 
 const logError = (error: unknown): void => void process.stderr.write(`${inspect(error)}\n`);
+
+/** The writes of one run. They reach its job even after another claim, but never a new job with the same id. */
+function claimOf<Body>(jobs: AtomicBucket<Job<Body>>, id: string, claimed: Known<Body>, onError = logError) {
+  const { origin, body, tries } = claimed.value;
+  let known: Known<Body> | undefined = claimed;
+
+  async function readAgain(before: Job<Body>): Promise<Known<Body> | undefined> {
+    const now = await jobs.getEntry(id);
+    const isSame =
+      now && isJob(now.value) && isDeepStrictEqual([now.value.origin, now.value.body], [origin, body]);
+    const isLost = isSame ? now.value.tries !== tries : before.dueAt <= Date.now();
+    if (isLost && before.tries === tries) onError(new Error('A job lost its lease, so it may run twice.'));
+    return isSame ? now : undefined;
+  }
+
+  return {
+    async dueIn(ms: number): Promise<void> {
+      while (known) {
+        const value = { ...known.value, dueAt: Date.now() + ms };
+        if (value.tries !== tries && value.dueAt < known.value.dueAt) return; // Never shorten another's lease.
+        const version = await jobs.compareAndSet(id, known, value);
+        known = version ? { ...version, value } : await readAgain(known.value);
+        if (version) return;
+      }
+    },
+    async finish(): Promise<void> {
+      while (known && !(await jobs.compareAndDelete(id, known))) known = await readAgain(known.value);
+    },
+  };
+}
 
 /** Runs due jobs until the signal fires, and then waits for those that have begun. */
 export async function work<Body>(
@@ -30,24 +64,35 @@ export async function work<Body>(
   const ended = new AbortController();
 
   async function runOne(id: string, entry: Entry<Job<Body>>): Promise<void> {
-    const { body } = entry.value;
+    const { body, origin = entry.etag } = entry.value;
     const tries = entry.value.tries + 1;
-    const dueIn = (ms: number) => ({ dueAt: Date.now() + ms, tries, body });
+    const value = { dueAt: Date.now() + leaseMs, tries, body, origin };
     waiting.delete(id); // The watch brings the job's next state.
-    const claim = await jobs.compareAndSet(id, entry, dueIn(leaseMs)).catch(async (error: unknown) => {
+    const version = await jobs.compareAndSet(id, entry, value).catch(async (error: unknown) => {
       await sleep(retryMs);
       if (!waiting.has(id)) waiting.set(id, entry); // There may be no next state.
       throw error;
     });
-    if (claim === undefined) return; // Another worker was first.
+    if (version === undefined) return; // Another worker was first.
+    const claim = claimOf(jobs, id, { ...version, value }, onError);
+    let renewal: Promise<void> | undefined;
+    const timer = setInterval(() => {
+      renewal ??= claim
+        .dueIn(leaseMs)
+        .catch(onError)
+        .finally(() => (renewal = undefined));
+    }, leaseMs / 3);
+    let hasFailed = false;
     try {
-      await run(body, tries);
+      await run(structuredClone(body), tries); // A renewal must not store what `run` changes.
     } catch (error) {
+      hasFailed = true;
       onError(error);
-      await jobs.compareAndSet(id, claim, dueIn(retryMs * 2 ** Math.min(tries - 1, 12)));
-      return;
+    } finally {
+      clearInterval(timer);
     }
-    await jobs.compareAndDelete(id, claim);
+    await renewal;
+    await (hasFailed ? claim.dueIn(retryMs * 2 ** Math.min(tries - 1, 12)) : claim.finish());
   }
 
   async function runAll(): Promise<void> {
