@@ -6,6 +6,7 @@ import { type Document, isPair, parse, parseDocument, stringify, visit } from 'y
 import { choicesFrom } from './choices.ts';
 import { Kustomization } from './kustomization.ts';
 import { overlayFiles } from './overlay.ts';
+import { YamlText } from './yaml/yaml-text.ts';
 
 const folder = temporaryFolder();
 const file = join(folder, 'kustomization.yaml');
@@ -107,6 +108,30 @@ test.each(Object.entries(SPELLINGS))('an overlay %s is read and edited alike', a
   }
 });
 
+// The values are those that kustomize reads.
+test.each([
+  [`'[\n    {"a": 1}\n  ]'`, '[ {"a": 1} ]'],
+  ['"a\r\nnamespace: b\r\n\t# c"', 'a namespace: b # c'],
+  [`[\na\nb, # It's ].\n\t{c: 'd\ne'}\n]`, ['a b', { c: 'd e' }]],
+  ['"a"# Mine.', 'a'],
+  ['|# Mine.\n    "[a', '"[a\n'],
+  [String.raw`"\' \\'"`, String.raw`' \'`],
+  ['{delimiter: -, prefix: a:}', { delimiter: '-', prefix: 'a:' }],
+  ['a\n  x: b', 'b'],
+  [`[&a a${', *a'.repeat(199)}]`, Array(200).fill('a')],
+])('a loose form that kustomize accepts is read, kept and removed (%#)', (source, x) => {
+  const text = (tag: string) => `mine:\n  x: ${source}\ntag: '${tag}'\n`;
+  const yaml = new YamlText(text('1'), 'the file');
+  expect(yaml.value).toEqual({ mine: { x }, tag: '1' });
+  expect(yaml.with([{ path: ['tag'], to: '2' }]).text).toBe(text('2'));
+  expect(yaml.with([{ path: ['mine'] }]).value).toEqual({ tag: '1' });
+});
+
+test('a removal that would bring back the first value of a repeated key is refused with its line', () => {
+  const overlay = new YamlText('list: [a]\nlist: [b]\n', 'the file');
+  expect(() => overlay.with([{ path: ['list'] }])).toThrow(/list \(line 2, column 1\).*only once/);
+});
+
 test("moving all Secrets removes their list and init's comments on it, and no other byte", async () => {
   const overlay = overlayOf(INITIAL);
   const rest = overlay.withoutGenerated('secretGenerator', overlay.generatedBy('secretGenerator'));
@@ -117,6 +142,7 @@ test.each([
   ['- name: a\n  files: [a]\n- name: b\n', '- name: b\n'],
   ['  # Above.\n  - name: a # Beside.\n\n  -   name: b\n', '  # Above.\n  # Beside.\n\n  -   name: b\n'],
   ['  [ {name: a},  {name: b} ]\r\n', '  [ {name: b} ]\r\n'],
+  ['  [\n{name: a},\n\t{name: b}\n]\n', '  [\n{name: b}\n]\n'],
   ['  [{name: b}, &a {name: a}]\n', '  [{name: b}]\n'],
   ['- name: a\n  options: &same { x: 1 }\n- name: b\n  options: *same\n', '- name: b\n  options: {"x":1}\n'],
 ])('removing a generator from %j leaves %j', async (before, after) => {
@@ -165,7 +191,8 @@ test.each([
 });
 
 test.each([
-  ['namespace: a\nnamespace: b\n', 'must be unique at line 2, column 1'],
+  ["a: 'b\nc: d\ne: f\n", 'Missing closing .quote'],
+  ['a: [\nb]\nc: "\\q"\n', 'Invalid escape.* at line 3, column 5'],
   ['images:\n\t- name: a\n', 'Tabs are not allowed'],
   ['images: [a\n', 'line 2'],
   ['namespace: *missing\n', 'Unresolved alias'],

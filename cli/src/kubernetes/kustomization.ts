@@ -3,6 +3,7 @@ import { join, posix } from 'node:path';
 import { EXIT } from '../output/exit-codes.ts';
 import { Failure } from '../output/failure.ts';
 import { writeOutputFile } from '../output/output-file.ts';
+import { sayWarning } from '../output/terminal.ts';
 import { LABEL } from './choices.ts';
 import { readBytes } from './files.ts';
 import { type Edit, valueAt, YamlText } from './yaml/yaml-text.ts';
@@ -19,6 +20,9 @@ interface Entry {
 const ABOUT_ALL_SECRETS = '# Git ignores secrets/. ';
 const ABOUT_RELOADED_SECRETS = '# The rest keep their names when they change, ';
 
+/** A command reads the file several times, and warns once. */
+const warnedPaths = new Set<string>();
+
 /** The kustomization.yaml of an overlay. Only `save` writes the file. */
 export class Kustomization {
   readonly path: string;
@@ -34,7 +38,14 @@ export class Kustomization {
   static read(directory: string): Kustomization {
     const path = join(directory, 'kustomization.yaml');
     const bytes = readBytes(path);
-    return new Kustomization(path, bytes, new YamlText(decoded(bytes, path), path));
+    const yaml = new YamlText(decoded(bytes, path), path);
+    if (yaml.repeatedKeys.length > 0 && !warnedPaths.has(path)) {
+      warnedPaths.add(path);
+      sayWarning(
+        `${path} repeats a key at ${yaml.repeatedKeys.join(' and at ')}. Only the last value counts.`,
+      );
+    }
+    return new Kustomization(path, bytes, yaml);
   }
 
   async save(): Promise<void> {

@@ -58,11 +58,20 @@ test('kubernetes upgrade changes a tag that the user chose only with --tag, and 
   expect(tags()).toEqual(['"2.0"', '"2.0"']);
 });
 
+test('upgrade warns once of a repeated key, and changes its last value', async () => {
+  const directory = await newOverlay();
+  const file = join(directory, 'kustomization.yaml');
+  edit(file, (text) => text.replace('newTag:', 'newTag: first\n    newTag:'));
+  const { stderr } = await upgrade(directory, '--tag', '2.0');
+  expect(stderr.match(/repeats a key at line \d+/g)).toHaveLength(1);
+  expect(readFileSync(file, 'utf8')).toContain('newTag: first\n    newTag: "2.0"');
+});
+
 test.each([['upgrade'], ['renew'], ['grant', 'shop', '--bucket', 'carts'], ['rotate', 'nkeys'], ['recover']])(
   'kubernetes %s names the line of invalid YAML, and changes no file',
   async (command, ...args) => {
     const directory = await newOverlay();
-    edit(join(directory, 'kustomization.yaml'), (text) => `kind: Mine\n${text}`);
+    edit(join(directory, 'kustomization.yaml'), (text) => `\n\nmine: a: b\n${text}`);
     const before = filesIn(directory);
     expect(await callCli(['kubernetes', command, directory, ...args])).toMatchObject({
       code: 1,

@@ -1,4 +1,5 @@
-import { CST, isNode, isPair, Lexer, type Node, type YAMLMap, type YAMLSeq } from 'yaml';
+import { CST, isNode, isPair, type Node, type YAMLMap, type YAMLSeq } from 'yaml';
+import { tokensOf, withLineFeeds } from './lenient.ts';
 
 /** Changes of a YAML text that leave all other characters, and keep the comments of what they remove. */
 
@@ -72,33 +73,14 @@ function spanOfItem(text: string, collection: YAMLMap | YAMLSeq, index: number):
   const tokens = CST.isCollection(source) ? (source.items[index]?.start ?? []) : [];
   const start = tokens.find(({ type }) => LEADING.has(type))?.offset ?? nodes[0]?.range?.[0] ?? 0;
   const after = nodes.at(-1)?.range?.[1] ?? start;
-  const last = tokensOf(text).findLast((each) => each.start < after && !BLANK.has(each.type));
+  const last = tokensOf(text).findLast(
+    (each) => each.start < Math.min(after, each.end) && !BLANK.has(each.type),
+  );
   return { start, end: start + text.slice(start, last?.end).trimEnd().length };
 }
 
 function commentsIn(text: string, { start, end }: Span): Splice[] {
   return tokensOf(text).filter((each) => each.type === 'comment' && each.start >= start && each.start < end);
-}
-
-function tokensOf(text: string): (Splice & { readonly type: string | null })[] {
-  const tokens = [];
-  let start = 0;
-  let isScalar = false;
-  for (const source of new Lexer().lex(withLineFeeds(text))) {
-    // These three mark what follows, and stand for no text.
-    if (source !== CST.SCALAR && source !== CST.DOCUMENT && source !== CST.FLOW_END && source !== '') {
-      const type = isScalar ? 'scalar' : CST.tokenType(source);
-      tokens.push({ type, start, end: start + source.length, text: source });
-      start += source.length;
-    }
-    isScalar = source === CST.SCALAR;
-  }
-  return tokens;
-}
-
-/** The library does not take a lone carriage return for a line break. This keeps every offset. */
-export function withLineFeeds(text: string): string {
-  return text.replaceAll(/\r(?!\n)/g, '\n');
 }
 
 function startOfLine(text: string, at: number): number {

@@ -8,8 +8,6 @@ import {
   isPair,
   isScalar,
   isSeq,
-  LineCounter,
-  parseAllDocuments,
   type Scalar,
   visit,
   type YAMLMap,
@@ -17,7 +15,8 @@ import {
 } from 'yaml';
 import { EXIT } from '../../output/exit-codes.ts';
 import { Failure } from '../../output/failure.ts';
-import { commentRemovals, removal, replacement, type Splice, spliced, withLineFeeds } from './splices.ts';
+import { firstDocument, withLineFeeds } from './lenient.ts';
+import { commentRemovals, removal, replacement, type Splice, spliced } from './splices.ts';
 
 /** The keys and indexes that lead to a value. */
 export type Path = readonly (string | number)[];
@@ -42,6 +41,8 @@ export class YamlText {
   readonly text: string;
   /** That of the first document, which is all that kustomize reads. */
   readonly value: unknown;
+  /** Where a key repeats an earlier one, whose value then does not count. */
+  readonly repeatedKeys: readonly string[];
   private readonly name: string;
   private readonly document: Document.Parsed | undefined;
 
@@ -49,17 +50,17 @@ export class YamlText {
   constructor(text: string, name: string) {
     this.text = text;
     this.name = name;
-    const lineCounter = new LineCounter();
-    const options = { lineCounter, prettyErrors: false, keepSourceTokens: true, merge: true };
-    [this.document] = parseAllDocuments(withLineFeeds(text), { ...options, logLevel: 'error' });
-    const [error] = this.document?.errors ?? [];
-    if (error !== undefined) {
-      const { line, col } = lineCounter.linePos(error.pos[0]);
-      throw this.invalid(`${error.message} at line ${line}, column ${col}`);
-    }
+    this.document = firstDocument(text);
+    const errors = this.document?.errors ?? [];
+    const error = errors.find(({ code }) => code !== 'DUPLICATE_KEY');
+    if (error !== undefined)
+      throw this.invalid(
+        `${error.message} at ${this.positionOf(error.pos[0])}. If kustomize builds it, write that entry as key: "value" on one line`,
+      );
+    this.repeatedKeys = errors.map(({ pos }) => this.positionOf(pos[0]));
     try {
       // The copy gives each alias a value of its own.
-      this.value = JSON.parse(JSON.stringify(this.document?.toJS() ?? null));
+      this.value = JSON.parse(JSON.stringify(this.document?.toJS({ maxAliasCount: 10_000 }) ?? null));
     } catch (cause) {
       throw this.invalid((cause as Error).message.split('\n')[0] ?? '');
     }
@@ -74,9 +75,12 @@ export class YamlText {
     // An alias would pass the change on to another value, or lose its anchor.
     const aliases = this.aliasesOf(splices).map((alias) => this.expansion(alias));
     if (aliases.length > 0) return new YamlText(spliced(this.text, aliases), this.name).with(edits);
-    const paths = edits.map(({ path }) => path.join('.')).join(' and ');
+    const paths = edits.map((edit) => {
+      const start = this.spliceFor(edit)?.start;
+      return edit.path.join('.') + (start === undefined ? '' : ` (${this.positionOf(start)})`);
+    });
     throw new Failure(
-      `cannot change ${paths} in ${this.name} and nothing else. Write that part in a plainer style, and run this again.`,
+      `cannot change ${paths.join(' and ')} in ${this.name} and nothing else. Write each key there only once, as "key: value" on a line of its own and without anchors or tags, and run this again.`,
       EXIT.failure,
     );
   }
@@ -107,7 +111,7 @@ export class YamlText {
     const keys = collection.items
       .map(({ key }) => this.resolved(key))
       .map((key) => isScalar(key) && key.source);
-    if (keys.includes(`${step}`)) return { collection, index: keys.indexOf(`${step}`) };
+    if (keys.includes(`${step}`)) return { collection, index: keys.lastIndexOf(`${step}`) };
     const merged = this.resolved(collection.items[keys.indexOf('<<')]?.value);
     return (isSeq(merged) ? merged.items : [merged]).flatMap((each) => this.placeIn(each, step) ?? [])[0];
   }
@@ -140,6 +144,11 @@ export class YamlText {
       if (error instanceof Failure) return undefined;
       throw error;
     }
+  }
+
+  private positionOf(offset: number): string {
+    const before = withLineFeeds(this.text).slice(0, offset);
+    return `line ${before.split('\n').length}, column ${offset - before.lastIndexOf('\n')}`;
   }
 
   private invalid(why: string): Failure {
