@@ -38,27 +38,28 @@ function isTolerated({ message }: YAMLError): boolean {
  * a node is lexed on its own, and the rest of the text with a blank string in its place.
  */
 export function tokensOf(original: string): Token[] {
-  let text = withLineFeeds(original);
+  const text = withLineFeeds(original);
+  // Kustomize takes the last sign of `[-]` or `[a:]` for a letter.
+  let masked = text.replaceAll(/(?:-|\b:)(?=[,\]}])/g, 'x');
+  const tokens: Token[] = [];
   const nodes = new Map<number, Token[]>();
-  for (let node = firstWrappedNode(text); node !== undefined; node = firstWrappedNode(text)) {
-    const { start, end, tokens } = node;
-    nodes.set(start, tokens);
-    text = `${text.slice(0, start)}"${' '.repeat(end - start - 2)}"${text.slice(end)}`;
-  }
-  return [...lexed(text, 0)].flatMap((token) => (isQuoted(token) && nodes.get(token.start)) || token);
-}
-
-/** Finds the first node in quotes or brackets that has several lines. */
-function firstWrappedNode(text: string): { start: number; end: number; tokens: Token[] } | undefined {
-  for (const token of lexed(text, 0)) {
-    if (!isQuoted(token) && !opens(token)) continue;
+  let checkedTo = 0;
+  let pass = lexed(masked, 0);
+  for (let token = pass.next().value; token !== undefined; token = pass.next().value) {
+    tokens.push(token);
     const { start } = token;
-    const tokens = closedNodeAt(text, start);
-    const end = tokens.at(-1)?.end;
-    if (end === undefined) return undefined;
-    if (text.slice(start, end).includes('\n')) return { start, end, tokens };
+    if (start < checkedTo || !(isQuoted(token) || opens(token))) continue;
+    const node = closedNodeAt(masked, start);
+    checkedTo = node.at(-1)?.end ?? start;
+    if (!masked.slice(start, checkedTo).includes('\n')) continue;
+    nodes.set(start, node);
+    masked = `${masked.slice(0, start)}"${' '.repeat(checkedTo - start - 2)}"${masked.slice(checkedTo)}`;
+    tokens.length = 0;
+    pass = lexed(masked, 0);
   }
-  return undefined;
+  return tokens
+    .flatMap((token) => (isQuoted(token) && nodes.get(token.start)) || token)
+    .map((token) => ({ ...token, text: text.slice(token.start, token.end) || token.text }));
 }
 
 /** Returns nothing for a bracket that is never closed, so that the error names a line near its start. */
@@ -85,16 +86,9 @@ const MARKS: ReadonlySet<string> = new Set([CST.DOCUMENT, CST.SCALAR, CST.FLOW_E
 function* lexed(text: string, from: number): Generator<Token, undefined> {
   let start = from;
   let isScalar = false;
-  // Kustomize takes the last sign of `[-]` or `[a:]` for a letter.
-  const masked = text.slice(from).replaceAll(/(?:-|\b:)(?=[,\]}])/g, 'x');
-  for (const source of new Lexer().lex(masked)) {
+  for (const source of new Lexer().lex(text.slice(from))) {
     const end = MARKS.has(source) ? start : start + source.length;
-    yield {
-      type: isScalar ? 'scalar' : CST.tokenType(source),
-      start,
-      end,
-      text: text.slice(start, end) || source,
-    };
+    yield { type: isScalar ? 'scalar' : CST.tokenType(source), start, end, text: source };
     start = end;
     isScalar = source === CST.SCALAR;
   }
