@@ -169,11 +169,12 @@ export class AtomicHandle<T> implements AtomicBucket<T> {
       const operations = this.#snapshot([
         { op: 'increment', path: typeof path === 'string' ? [path] : path, by, min, max },
       ]);
+      const { lanes } = this.#client;
+      const send = (): Promise<Patched> => target.patch(operations, this.#forWrite(options));
       // The caller's own writer id may have only one request in flight.
-      const turn = options.sequence === undefined ? 'shared' : 'exclusive';
-      const { counter, ...rest } = await this.#client.lanes[turn](target.path, options.signal, () =>
-        target.patch(operations, this.#forWrite(options)),
-      );
+      const { counter, ...rest } = await (options.sequence === undefined
+        ? lanes.increment(target.path, { field: String(path ?? ''), by }, options.signal, send)
+        : lanes.exclusive(target.path, options.signal, send));
       if (counter !== undefined) return { ...rest, value: counter };
       throw new CircletError('The response to an increment has no counter.', {
         code: 'unexpected_response',

@@ -74,11 +74,39 @@ describe('transactions that only increment a key', () => {
     expect(names).toEqual([['a', 'b'], ['PUT'], ['c', 'd'], ['d']]);
   });
 
+  it('keep their order with increments in another direction', async () => {
+    const { client, keys, order, rounds } = setUp();
+    const add = (id: string, by: number) =>
+      client.transaction().create(keys, id, 1).increment(keys, 'tea', by);
+    void add('a', 5).commit();
+    void add('b', 1).commit();
+    void order('c', 'tea').commit();
+    void order('d', 'tea').commit();
+    void keys.increment('tea', 1);
+    void order('e', 'tea').commit();
+    void add('zero', 0).commit();
+    void add('both', 1).increment(keys, 'tea', -1).commit();
+    void keys.increment('tea', -1);
+    const names = (await rounds()).map((round) => round.map(nameOf).join());
+    expect(names).toEqual(['a,b', 'c,d', 'PATCH', 'e', 'zero', 'both', 'PATCH']);
+  });
+
+  it('have a direction for each field', async () => {
+    const { keys, order, sizes } = setUp();
+    for (const i of range(5))
+      void order(`order-${i}`)
+        .increment(keys, 'tea', -1, { path: 'left' })
+        .increment(keys, 'tea', 1, { path: 'sold' })
+        .commit();
+    void keys.increment('tea', 1, { path: ['left'] });
+    expect(await sizes()).toEqual([5, 1]);
+  });
+
   it('hold up no increment of their other keys while they wait for a busy one', async () => {
     const { keys, order, rounds } = setUp();
     for (const i of range(200)) void order(`order-${i}`, `item-${i % 2}`, 'tea').commit();
     void order('other', 'item-0', 'kettle').commit();
-    void keys.increment('item-1');
+    void keys.increment('item-1', -1);
     const [first = []] = await rounds();
     expect(first.map(nameOf)).toEqual(expect.arrayContaining(['other', 'PATCH']));
   });
@@ -102,6 +130,12 @@ describe('transactions that only increment a key', () => {
     const numbers = (await rounds()).map((round) => round.map(({ headers }) => headers['circlet-sequence']));
     expect(numbers).toEqual([['1'], ['2']]);
   });
+});
+
+it('plain increments overlap with each other in any direction', async () => {
+  const { keys, sizes } = setUp();
+  for (const by of [1, -1, 1, -1]) void keys.increment('tea', by);
+  expect(await sizes()).toEqual([4]);
 });
 
 describe('a transaction runs between the earlier and the later increments of a key', () => {

@@ -1,4 +1,5 @@
 import type { Stored } from '../atomic/atomic-key.ts';
+import type { Increment } from '../atomic/lanes.ts';
 import { invalidParameter } from '../errors.ts';
 import type { Draft } from './digits.ts';
 import { TransactionError } from './error.ts';
@@ -22,8 +23,8 @@ export type Write = { readonly target: Target } & (
       /** For each step, the body that its PATCH would have. */
       readonly patches: readonly Draft[];
       readonly expiry: Expiry;
-      /** Every step is an `increment`. */
-      readonly onlyIncrements: boolean;
+      /** Undefined unless every step is an `increment`. */
+      readonly increments: readonly Increment[] | undefined;
     }
   | { readonly op: 'delete' }
 );
@@ -129,8 +130,8 @@ function namesVersion({ etag, revision }: Check): boolean {
 function merged(earlier: Write, later: Write): Write {
   if (earlier.op === 'patch' && later.op === 'patch') {
     const expiry = keptExpiry(earlier.expiry, later.expiry);
-    const onlyIncrements = earlier.onlyIncrements && later.onlyIncrements;
-    return { ...earlier, patches: [...earlier.patches, ...later.patches], expiry, onlyIncrements };
+    const increments = earlier.increments && later.increments && [...earlier.increments, ...later.increments];
+    return { ...earlier, patches: [...earlier.patches, ...later.patches], expiry, increments };
   }
   if (earlier.op === 'patch' || later.op === 'patch')
     throw invalidParameter(

@@ -1,6 +1,7 @@
 import type * as wire from '@circlet/api/transactions.ts';
 import { type Stored, storedOf } from '../atomic/atomic-key.ts';
 import type { AtomicParts } from '../atomic/handle.ts';
+import type { Increment } from '../atomic/lanes.ts';
 import { toUtf8 } from '../bytes.ts';
 import { CircletError, withOutcome } from '../errors.ts';
 import { keyPath } from '../names.ts';
@@ -25,7 +26,7 @@ export const COMMITTED: Shape = {
   results: [{ 'counter?': 'number' }],
 };
 
-/** Sends a transaction after the client's earlier writes of its keys, except that increments overlap. */
+/** Sends a transaction after the client's earlier writes of its keys, except that increments in one direction overlap. */
 export async function commit(
   { http, lanes, raw }: AtomicParts,
   operations: readonly Operation[],
@@ -34,12 +35,14 @@ export async function commit(
   if (operations.length === 0) return committedOf(operations, { results: [] });
   const writes = operations.flatMap(({ write }) => write ?? []);
   const paths = writes.map(({ target }) => target.path);
-  const shared = operations
-    .filter(isOnlyIncremented)
-    .map(({ at }) => at.path)
-    // The caller's own writer id may have only one request in flight on the primary.
-    .filter((path) => options.sequence === undefined || path !== paths[0]);
-  return await lanes.transaction(paths, shared, options.signal, async () => {
+  const [primary] = paths;
+  const increments = new Map<string, readonly Increment[]>();
+  for (const { at, check, write } of operations)
+    if (check === undefined && write?.op === 'patch' && write.increments)
+      increments.set(at.path, write.increments);
+  // The caller's own writer id may have only one request in flight on the primary.
+  if (options.sequence !== undefined && primary !== undefined) increments.delete(primary);
+  return await lanes.transaction(paths, increments, options.signal, async () => {
     for (const write of writes)
       if (write.op === 'put' && write.target.options.schema !== undefined)
         await abortable(write.target.codec.verify(write.value(), write.target), options.signal);
@@ -47,13 +50,9 @@ export async function commit(
       operations,
       async (bucket) => (await raw.getBucket(bucket, options)).properties.ttlSeconds,
     );
-    const reply = await send(http, operations, body, paths[0], options);
+    const reply = await send(http, operations, body, primary, options);
     return committedOf(operations, jsonOf(reply, COMMITTED, 'unknown') as wire.TransactionResult);
   });
-}
-
-function isOnlyIncremented({ check, write }: Operation): boolean {
-  return check === undefined && write?.op === 'patch' && write.onlyIncrements;
 }
 
 /** A transaction is numbered and retried as a write of its primary. Without one it only checks, and is safe to repeat. */

@@ -86,7 +86,7 @@ export class Steps implements TransactionSteps {
         );
       const fields = typeof path === 'string' ? [path] : path;
       const patch = this.#patch(target, [{ op: 'increment', path: fields, by, min, max }], ttl);
-      this.#plan.write({ ...patch, onlyIncrements: true });
+      this.#plan.write({ ...patch, increments: [{ field: String(path ?? ''), by }] });
     });
   }
 
@@ -115,7 +115,7 @@ export class Steps implements TransactionSteps {
       throw invalidParameter('increment() and patch() need a handle with the format json.');
     const patch = this.#digits.patch(target, operations);
     if (operations.length === 0) throw invalidParameter('patch() needs at least one operation.');
-    return { op: 'patch', target, expiry: expiryOf(target, ttl), patches: [patch], onlyIncrements: false };
+    return { op: 'patch', target, expiry: expiryOf(target, ttl), patches: [patch], increments: undefined };
   }
 }
 

@@ -7,6 +7,15 @@ interface Line {
   all: Promise<void> | undefined;
   /** Resolves when the last one that does not share the key has ended. */
   exclusive: Promise<void> | undefined;
+  /** For each kind that has tasks, resolves when they have ended. */
+  readonly kinds: Map<string, Promise<void>>;
+}
+
+/** How a task shares a key. */
+export interface Share {
+  readonly kinds: readonly string[];
+  /** It still waits for the earlier tasks of these kinds. */
+  readonly follows: readonly string[];
 }
 
 /** Runs the tasks of each key in the order of their calls. A key takes memory only while it has tasks. */
@@ -21,18 +30,19 @@ export class KeyQueue {
     keys: readonly string[],
     signal: AbortSignal | undefined,
     task: () => Promise<T>,
-    shared: readonly string[] = [],
+    shared?: ReadonlyMap<string, Share>,
   ): Promise<T> {
-    const places = keys.map((key) => ({ key, line: this.#join(key), isShared: shared.includes(key) }));
+    const places = keys.map((key) => ({ key, line: this.#join(key), share: shared?.get(key) }));
     const predecessors = Promise.all(
-      new Set(places.flatMap(({ line, isShared }) => (isShared ? line.exclusive : line.all) ?? [])),
+      new Set(places.flatMap(({ line, share }) => predecessorsIn(line, share))),
     );
     const result = abortable(predecessors, signal).then(task);
     // An aborted task ends early, but its successors must still wait for its predecessors.
     const ended = Promise.allSettled([predecessors, result]).then(() => this.#leave(places));
-    for (const { line, isShared } of places) {
-      line.all = isShared ? (line.all?.then(() => ended) ?? ended) : ended;
-      if (!isShared) line.exclusive = ended;
+    for (const { line, share } of places) {
+      line.all = share ? (line.all?.then(() => ended) ?? ended) : ended;
+      if (!share) line.exclusive = ended;
+      for (const kind of share?.kinds ?? []) addToKind(line, kind, ended);
     }
     return await result;
   }
@@ -43,7 +53,12 @@ export class KeyQueue {
   }
 
   #join(key: string): Line {
-    const line = this.#lines.get(key) ?? { length: 0, all: undefined, exclusive: undefined };
+    const line = this.#lines.get(key) ?? {
+      length: 0,
+      all: undefined,
+      exclusive: undefined,
+      kinds: new Map(),
+    };
     this.#lines.set(key, line);
     line.length++;
     return line;
@@ -55,4 +70,16 @@ export class KeyQueue {
       if (line.length === 0) this.#lines.delete(key);
     }
   }
+}
+
+function predecessorsIn(line: Line, share: Share | undefined): Promise<void>[] {
+  const earlier = share ? [line.exclusive, ...share.follows.map((kind) => line.kinds.get(kind))] : [line.all];
+  return earlier.filter((each) => each !== undefined);
+}
+
+function addToKind({ kinds }: Line, kind: string, ended: Promise<void>): void {
+  const all: Promise<void> = (kinds.get(kind)?.then(() => ended) ?? ended).finally(() => {
+    if (kinds.get(kind) === all) kinds.delete(kind);
+  });
+  kinds.set(kind, all);
 }
