@@ -48,15 +48,19 @@ export function spellerOf({ own, all, origins }: Sources): Speller {
       const inPlace = home?.at(number, origin ? placeOf(path.slice(-1), origin.place) : placeOf(path));
       if (isId(number)) {
         // If a list has more of an id than before, one of them may be another id from elsewhere.
-        const sources = home && inPlace && !isUsedUp(inPlace) ? [home] : all;
+        const stays = inPlace !== undefined && !isUsedUp(inPlace);
+        const movesInOwnValue = !inPlace && home === own && Boolean(own?.anywhere(number).length);
+        const sources = home && (stays || movesInOwnValue) ? [home] : all;
         return choose(
           number,
           sources.flatMap((source) => source.anywhere(number)),
         );
       }
       if (inPlace) return choose(number, [...inPlace.texts]);
+      // An unrelated 1 must not become `1.0`, which a reader of integers refuses.
+      if (Number.isInteger(number)) return plainText(number);
       const copied = all.flatMap((source) =>
-        isLong(number) ? source.anywhere(number) : source.copiesOf(number, path.at(-1), holder),
+        isLong(number) ? source.anywhere(number) : source.named(number, placeOf(path.slice(-1))),
       );
       return choose(number, copied) ?? plainText(number);
     },
@@ -73,8 +77,6 @@ function choose(number: number, [first = plainText(number), ...others]: string[]
 interface Spellings {
   readonly texts: Set<string>;
   count: number;
-  /** The fields beside the first of them. */
-  readonly fields: readonly string[];
 }
 
 /** The digits of the numbers in a stored JSON value, or in the siblings of one. */
@@ -103,15 +105,9 @@ export class StoredNumbers {
     return [...(this.#find(number, 'anywhere')?.texts ?? [])];
   }
 
-  /**
-   * The spellings in fields of the same name. An unrelated 1 must not become `1.0`, which a reader of integers
-   * refuses, so an integer counts only if `holder` also has the fields beside it, as after `{ ...order }`.
-   */
-  copiesOf(number: number, step: Path[number] | undefined, holder: object | undefined): string[] {
-    const found = this.#find(number, `named ${step === undefined ? '' : placeOf([step])}`);
-    if (found === undefined) return [];
-    const isCopy = holder && found.fields.length > 0 && found.fields.every((field) => field in holder);
-    return isCopy || !Number.isInteger(number) ? [...found.texts] : [];
+  /** The spellings in all fields of this name. */
+  named(number: number, name: string): string[] {
+    return [...(this.#find(number, `named ${name}`)?.texts ?? [])];
   }
 
   get #numbers(): readonly Found[] {
@@ -129,11 +125,11 @@ export class StoredNumbers {
 
 function indexOf(numbers: readonly Found[]): Map<string, Spellings> {
   const index = new Map<string, Spellings>();
-  for (const { text, place, name, fields } of numbers) {
+  for (const { text, place, name } of numbers) {
     const number = Number(text);
     for (const where of [`at ${place}`, isLong(number) ? 'anywhere' : `named ${name}`]) {
       const key = `${plainText(number)} ${where}`;
-      const spellings = index.get(key) ?? { texts: new Set(), count: 0, fields };
+      const spellings = index.get(key) ?? { texts: new Set(), count: 0 };
       spellings.texts.add(text);
       spellings.count++;
       index.set(key, spellings);
@@ -170,37 +166,29 @@ interface Found {
   readonly place: string;
   /** The last step of the place. */
   readonly name: string;
-  /** The first fields of the object that it is in. */
-  readonly fields: readonly string[];
 }
-
-/** So many are enough to recognise a copy of an object. */
-const FIELDS_MAX = 16;
 
 /** The numbers in valid JSON. */
 function numbersOf(json: string): Found[] {
   const numbers = [];
-  const containers: { readonly place: string; readonly fields: string[] }[] = [];
+  const containers: string[] = [];
   const token = /-?\d[\d.eE+-]*|["{}[\]:]/g;
   let place = '';
   let lastString = '';
   for (let found = token.exec(json); found !== null; found = token.exec(json)) {
     const [text] = found;
-    const { place: outer, fields } = containers.at(-1) ?? { place: '', fields: [] };
+    const outer = containers.at(-1) ?? '';
     if (text === '"') {
       let end = found.index + 1;
       while (end < json.length && json[end] !== '"') end += json[end] === '\\' ? 2 : 1;
       lastString = json.slice(found.index, end + 1);
       token.lastIndex = end + 1;
-    } else if (text === ':') {
-      const field = JSON.parse(lastString) as string;
-      if (fields.length < FIELDS_MAX) fields.push(field);
-      place = outer + JSON.stringify(field);
-    } else if (text === '}' || text === ']') place = containers.pop()?.place ?? '';
+    } else if (text === ':') place = outer + JSON.stringify(JSON.parse(lastString));
+    else if (text === '}' || text === ']') place = containers.pop() ?? '';
     else if (text === '{' || text === '[') {
-      containers.push({ place, fields: [] });
+      containers.push(place);
       if (text === '[') place += '*';
-    } else numbers.push({ text, place, name: place.slice(outer.length), fields });
+    } else numbers.push({ text, place, name: place.slice(outer.length) });
   }
   return numbers;
 }

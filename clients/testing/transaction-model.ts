@@ -105,6 +105,8 @@ export class Model {
 
 const KEYS = 12;
 const STEPS = 48;
+/** It has the fields of a stored record, and an integer where that has `2.0`. */
+const LOOKALIKE = { id: 1, rate: 2, n: 0 };
 
 /** Draws a state and steps. Unless they `mayFail`, it leaves out each step that would make the transaction fail. */
 export function drawCase(random: Prng, bucketTtl: number, isTransact: boolean, mayFail: boolean): Model {
@@ -128,7 +130,7 @@ export function drawCase(random: Prng, bucketTtl: number, isTransact: boolean, m
       ...(op === 'check' && { if: pick('exists', 'absent') }),
       ...(op === 'increment' && { max: pick(undefined, 20) }),
       ...(!['get', 'check', 'delete'].includes(op) && {
-        value: op === 'increment' ? count % 9 : { n: count },
+        value: op === 'increment' ? count % 9 : { n: count, unrelated: LOOKALIKE },
         copy,
         ttl: pick(undefined, undefined, 0, 1000, 3000),
         keepTtl: pick(true, true, undefined),

@@ -1,3 +1,4 @@
+import fc from 'fast-check';
 import { expect, it } from 'vitest';
 import { fromUtf8, toUtf8 } from '../bytes.ts';
 import { Codec } from '../codec.ts';
@@ -25,7 +26,12 @@ const ORDER = `{"id":${ID},"price":19.90,"rate":1.0,"share":0.123456789012345678
 
 it.each<[string, Record<string, string>, (read: Read) => unknown, string]>([
   ['a value that is nested in a new one', { b: ORDER }, ({ b }) => ({ all: [b] }), `{"all":[${ORDER}]}`],
-  ['a copy with a new field', { b: ORDER }, ({ b }) => [{ n: 1, ...b }], `[{"n":1,${ORDER.slice(1)}]`],
+  [
+    'a copy in another key, whose integers could be unrelated,',
+    { b: ORDER },
+    ({ b }) => [{ n: 1, ...b }],
+    `[{"n":1,${ORDER.slice(1).replace('1.0', '1')}]`,
+  ],
   ['a bare id', { b: ORDER }, ({ b }) => b?.['id'], ID],
   [
     'a field that is picked',
@@ -62,6 +68,27 @@ it.each<[string, Record<string, string>, (read: Read) => unknown]>([
   ['a list that grows', { a: `[${ID}]`, b: NEXT }, ({ a, b }) => [a, b].flat()],
 ])('an id in %s is refused if it may be either of two', (_case, stored, change) => {
   expect(() => written(stored, change)).toThrow('digits that JavaScript cannot keep');
+});
+
+it('a value that takes nothing from the other keys that were read is stored as an update stores it', () => {
+  const record = (id: string) => {
+    const number = fc.constantFrom('0', '0.0', '1', '1.0', '1e0', id);
+    return fc.tuple(number, number).map(([x, y]) => `{"x":${x},"y":${y}}`);
+  };
+  // A string stands for that field of the key's own value.
+  const fields = fc.dictionary(
+    fc.constantFrom('x', 'y', 'z'),
+    fc.constantFrom<string | number>(0, 1, 'x', 'y'),
+  );
+  const property = fc.property(record(ID), record(NEXT), fields, fc.boolean(), (a, b, given, isNested) => {
+    const own = JSON.parse(a);
+    const changes = Object.entries(given).map(([name, from]) => [name, own[from] ?? from]);
+    const changed = { ...own, ...Object.fromEntries(changes) };
+    const value = isNested ? { ...own, changed } : changed;
+    const updated = new Codec<unknown>().encode(value, at('a'), [toUtf8(a)]);
+    expect(written({ a, b }, () => value)).toBe(fromUtf8(updated));
+  });
+  fc.assert(property, { numRuns: 1_000 });
 });
 
 it('a step gets the digits of an entry that is checked later, but not of a later get', () => {
