@@ -3,6 +3,8 @@ package circlet
 import (
 	"cmp"
 	"context"
+	"crypto/sha256"
+	"encoding/base64"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -67,25 +69,7 @@ func (tx *Transaction) commit(ctx context.Context, all Option) (done Committed, 
 	if err = cmp.Or(tx.err, all.err); err != nil || len(names) == 0 {
 		return done, err
 	}
-	operations, bucketTTL := make([]any, len(names)), tx.client.bucketTTLs(ctx)
-	for i, at := range names {
-		if operations[i], err = tx.plan.operation(at, bucketTTL); err != nil {
-			return done, err
-		}
-	}
-	r := request{method: "POST", route: "transaction", onlyReads: len(tx.plan.written) == 0}.withJSON("operations", operations)
-	var in response
-	if r.onlyReads {
-		in, err = tx.client.call(ctx, r)
-	} else {
-		// A transaction is numbered and retried as a write of its primary.
-		r.headers["Idempotency-Key"] = all.idempotencyKey
-		primary := request{route: "atomic", names: []string{names[0].Bucket, names[0].Key}}
-		in, err = tx.client.write(ctx, r, names[0].Bucket, primary.path())
-	}
-	if e := details(err); e.operation != nil && uint(*e.operation) < uint(len(names)) && !e.Transient && !e.OutcomeUnknown {
-		return done, &TransactionError{names[*e.operation].Bucket, names[*e.operation].Key, err}
-	}
+	in, err := tx.sendCorrected(ctx, names, all.idempotencyKey)
 	result, err := resultsOf[struct{ Counter int64 }](in, err, len(names))
 	if err != nil {
 		return done, err
@@ -95,6 +79,50 @@ func (tx *Transaction) commit(ctx context.Context, all Option) (done Committed, 
 		done.counters[at] = result.Results[i].Counter
 	}
 	return done, nil
+}
+
+// sendCorrected sends the plan until its assumptions hold. Reading the keys instead would give a repeated commit another
+// body, which its idempotency key forbids. The primary records each refusal under that key, so a repeat takes the same
+// way to the same receipt.
+func (tx *Transaction) sendCorrected(ctx context.Context, names []keyName, idempotencyKey string) (in response, err error) {
+	ctx, cancel := bounded(ctx)
+	defer cancel()
+	operations, bucketTTL, assumed := make([]any, len(names)), tx.client.bucketTTLs(ctx), map[keyName]bool{}
+	for {
+		for i, at := range names {
+			if operations[i], err = tx.plan.operation(at, bucketTTL, assumed); err != nil {
+				return in, err
+			}
+		}
+		in, err = tx.send(ctx, operations, idempotencyKey)
+		e := details(err)
+		if e.operation == nil || uint(*e.operation) >= uint(len(names)) || e.Transient || e.OutcomeUnknown {
+			return in, err
+		}
+		refused := names[*e.operation]
+		exists, isAssumed := assumed[refused]
+		if !isAssumed || !errors.Is(err, ErrPreconditionFailed) {
+			return in, &TransactionError{refused.Bucket, refused.Key, err}
+		}
+		assumed[refused] = !exists
+		// The next key is used only once nothing can commit under the last.
+		if idempotencyKey != "" && in.header.Get("Circlet-Final") == "true" {
+			next := sha256.Sum256([]byte("after " + idempotencyKey))
+			idempotencyKey = base64.StdEncoding.EncodeToString(next[:])
+		}
+	}
+}
+
+// send numbers and retries a transaction as a write of its primary.
+func (tx *Transaction) send(ctx context.Context, operations []any, idempotencyKey string) (response, error) {
+	r := request{method: "POST", route: "transaction", onlyReads: len(tx.plan.written) == 0}.withJSON("operations", operations)
+	if r.onlyReads {
+		return tx.client.call(ctx, r)
+	}
+	r.headers["Idempotency-Key"] = idempotencyKey
+	at := tx.plan.written[0]
+	primary := request{route: "atomic", names: []string{at.Bucket, at.Key}}
+	return tx.client.write(ctx, r, at.Bucket, primary.path())
 }
 
 // bucketTTLs returns a function that reads the default TTL of each bucket once. It is "" if the bucket has none.

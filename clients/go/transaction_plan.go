@@ -46,7 +46,8 @@ func (w write) keepsExpiry() bool {
 
 // lifetime returns the TTL with which one write does the same as all steps. exists is nil for a key without a check.
 // bucketTTL takes a request, which only a step without a TTL before one with a fallback needs.
-func (w write) lifetime(exists *bool, bucketTTL func() (string, error)) (seconds string, keeps bool, err error) {
+// If no TTL suits both a new key and a stored one, assumeExists chooses one case, and makes it a condition.
+func (w write) lifetime(exists *bool, bucketTTL func() (string, error), assumeExists func() bool) (seconds string, keeps bool, err error) {
 	seconds, keeps = w.options.lifetime()
 	if w.fallback == "" {
 		return seconds, keeps, nil
@@ -63,10 +64,10 @@ func (w write) lifetime(exists *bool, bucketTTL func() (string, error)) (seconds
 	switch {
 	case w.keepsExpiry() && ifNew == w.fallback:
 		return w.fallback, true, nil
-	case !w.keepsExpiry() || exists != nil:
+	case !w.keepsExpiry() || exists != nil || !assumeExists():
 		return ifNew, false, nil
 	}
-	return "", false, invalid("The steps on one key give it one TTL if it is new, and another if it has no expiry. Give them the same TTL, or read or check the key in the transaction.")
+	return w.fallback, true, nil
 }
 
 func unlessZero(seconds string) string {
@@ -146,13 +147,29 @@ func (p *plan) keys() []keyName {
 	return slices.Concat(p.written, slices.DeleteFunc(slices.Clone(p.checked), func(at keyName) bool { return p.writes[at].op != "" }))
 }
 
-func (p *plan) operation(at keyName, bucketTTL func(bucket string) (string, error)) (map[string]any, error) {
+// operation adds an unchecked key to assumed if its TTL depends on whether it has a value.
+func (p *plan) operation(at keyName, bucketTTL func(bucket string) (string, error), assumed map[keyName]bool) (map[string]any, error) {
 	if err := at.validate(); err != nil {
 		return nil, err
 	}
 	w := p.writes[at]
 	o := map[string]any{"op": cmp.Or(w.op, "check"), "bucket": at.Bucket, "key": at.Key}
 	c, isChecked := p.checks[at]
+	var exists *bool
+	if isChecked {
+		exists = &c.exists
+	}
+	assumeExists := func() bool {
+		if _, ok := assumed[at]; !ok {
+			assumed[at] = true
+		}
+		c.exists, isChecked = assumed[at], true
+		return c.exists
+	}
+	ttl, keeps, err := w.lifetime(exists, func() (string, error) { return bucketTTL(at.Bucket) }, assumeExists)
+	if err != nil {
+		return nil, err
+	}
 	switch {
 	case c.lockToken != "" && w.op != "":
 		return nil, invalid(lockAlone)
@@ -164,14 +181,6 @@ func (p *plan) operation(at keyName, bucketTTL func(bucket string) (string, erro
 		o["ifMatch"] = cmp.Or(c.etag, "*")
 	case isChecked:
 		o["ifNoneMatch"] = "*"
-	}
-	var exists *bool
-	if isChecked {
-		exists = &c.exists
-	}
-	ttl, keeps, err := w.lifetime(exists, func() (string, error) { return bucketTTL(at.Bucket) })
-	if err != nil {
-		return nil, err
 	}
 	if ttl != "" {
 		o["ttlSeconds"] = json.Number(ttl)

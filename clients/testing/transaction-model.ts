@@ -89,17 +89,10 @@ export class Model {
     return old || (step.keepTtl && step.ttl) || 0;
   }
 
-  /** An operation is a patch or is none, and names only one TTL. */
+  /** An operation is a patch or is none. */
   #fitsNoOperation(key: string): boolean {
-    const steps = this.stepsOf(key);
-    const writes = steps.filter(isWrite);
-    if (writes.some(isPatch) && !writes.every(isPatch)) return true;
-    const isKnown =
-      steps[0]?.op === 'get' || steps.some(({ op }) => op === 'check') || writes[0]?.op === 'create';
-    const [ifNew, ifLasting] = [undefined, 0].map((start) =>
-      writes.reduce((ttl, step) => (step.op === 'delete' ? undefined : this.#ttlAfter(ttl, step)), start),
-    );
-    return !isKnown && Boolean(ifLasting) && ifNew !== ifLasting;
+    const writes = this.stepsOf(key).filter(isWrite);
+    return writes.some(isPatch) && !writes.every(isPatch);
   }
 }
 

@@ -20,6 +20,12 @@ const COUNT: Step = { op: 'increment', key: 'k', value: 1 };
 const set = (key: string, value: unknown = 1): Step => ({ op: 'set', key, value });
 const check = (key: string, condition: string): Step => ({ op: 'check', key, if: condition });
 
+/** They give a new key 1,000 seconds, and one without an expiry 3,000. */
+const twoTtls = (key: string): Step[] => [
+  { ...COUNT, key, ttl: 1000 },
+  { ...COUNT, key, ttl: 3000, keepTtl: true },
+];
+
 const stored = async ({ direct, bucket }: Stage) =>
   Object.fromEntries(await all(direct.atomic(bucket).entries()));
 
@@ -55,6 +61,36 @@ export const TRANSACTIONS: typeof SCENARIOS = {
   },
 
   'Commit a transaction: random steps leave what they would leave one after another': expectModel,
+
+  async 'Commit a transaction: steps with two TTLs suit a key that a rival creates meanwhile'({
+    call,
+    proxy,
+    direct,
+    bucket,
+  }) {
+    const keys = direct.atomic(bucket);
+    proxy.next(undefined, (forward) => keys.set('k', 10).then(forward));
+    await call('commit', { steps: twoTtls('k') });
+    expect(await keys.getEntry('k')).toMatchObject({ value: 12, ttlSeconds: expect.closeTo(3000, -3) });
+  },
+
+  async 'Commit a transaction: steps with two TTLs count once under an idempotency key'(stage) {
+    const commit = () =>
+      stage.call('commit', { steps: ['k', 'a', 'b'].flatMap(twoTtls), idempotencyKey: 'x'.repeat(128) });
+    await stage.direct.atomic(stage.bucket).set('a', 10);
+    stage.proxy.next(undefined, loseResponse);
+    const [first, ...others] = await Promise.all(range(3).map(commit));
+    expect([...others, await commit()]).toEqual([first, first, first]);
+    expect(await stored(stage)).toEqual({ k: 2, a: 12, b: 2 });
+  },
+
+  async 'Commit a transaction: steps with two TTLs count once after a refusal without a receipt'(stage) {
+    const commit = () => stage.call('commit', { steps: twoTtls('k'), idempotencyKey: 'order' });
+    stage.proxy.next(problem(412, 'precondition_failed', { operation: 0, outcome: 'none' }));
+    await commit();
+    await expectFailure(commit(), { code: 'idempotency_mismatch' });
+    expect(await stored(stage)).toEqual({ k: 2 });
+  },
 
   async 'Commit a transaction: a refusal names its key, and writes nothing'(stage) {
     const key = 'secret';

@@ -1,4 +1,6 @@
 import { fromUtf8, toBase64, toUtf8 } from '../bytes.ts';
+import type { TtlOptions } from '../types.ts';
+import { TransactionError } from './error.ts';
 import { ttlOf } from './expiry.ts';
 import type { Check, Operation } from './plan.ts';
 
@@ -6,22 +8,62 @@ import type { Check, Operation } from './plan.ts';
 type BucketTtl = (bucket: string) => Promise<number | undefined>;
 
 /** The body of `POST /v1/transaction`. */
-export async function bodyOf(operations: readonly Operation[], read: BucketTtl): Promise<Uint8Array> {
-  const ttls = new Map<string, number | undefined>();
-  const bucketTtl: BucketTtl = async (bucket) => {
-    if (!ttls.has(bucket)) ttls.set(bucket, await read(bucket));
-    return ttls.get(bucket);
-  };
-  const list = [];
-  for (const operation of operations) list.push(await jsonOf(operation, bucketTtl));
-  return toUtf8(`{"operations":[${list.join(',')}]}`);
+export class Body {
+  readonly #operations: readonly Operation[];
+  readonly #readTtl: BucketTtl;
+  readonly #ttls = new Map<string, number | undefined>();
+  /** For each unchecked key whose TTL depends on it, whether the body requires a value or none. */
+  readonly #assumed = new Map<Operation, boolean>();
+
+  constructor(operations: readonly Operation[], readTtl: BucketTtl) {
+    this.#operations = operations;
+    this.#readTtl = readTtl;
+  }
+
+  get hasAssumptions(): boolean {
+    return this.#assumed.size > 0;
+  }
+
+  async encode(): Promise<Uint8Array> {
+    const list = [];
+    for (const operation of this.#operations) {
+      const ttl = await this.#ttlOf(operation);
+      const exists = this.#assumed.get(operation);
+      list.push(jsonOf(exists === undefined ? operation : { ...operation, check: { exists } }, ttl));
+    }
+    return toUtf8(`{"operations":[${list.join(',')}]}`);
+  }
+
+  /** If the error refutes an assumption, it assumes the opposite, and returns true. */
+  correct(error: unknown): boolean {
+    if (!(error instanceof TransactionError) || error.code !== 'precondition_failed') return false;
+    const refused = this.#operations[error.problem?.operation ?? -1];
+    if (refused === undefined || !this.#assumed.has(refused)) return false;
+    this.#assumed.set(refused, !this.#assumed.get(refused));
+    return true;
+  }
+
+  async #ttlOf(operation: Operation): Promise<TtlOptions> {
+    const { at, check, write } = operation;
+    if (write === undefined || write.op === 'delete') return {};
+    const assumeExists = (): boolean => {
+      const exists = this.#assumed.get(operation) ?? true;
+      this.#assumed.set(operation, exists);
+      return exists;
+    };
+    return await ttlOf(write.op, write.expiry, check?.exists, () => this.#bucketTtl(at.bucket), assumeExists);
+  }
+
+  async #bucketTtl(bucket: string): Promise<number | undefined> {
+    if (!this.#ttls.has(bucket)) this.#ttls.set(bucket, await this.#readTtl(bucket));
+    return this.#ttls.get(bucket);
+  }
 }
 
-async function jsonOf({ at, check, write }: Operation, bucketTtl: BucketTtl): Promise<string> {
+function jsonOf({ at, check, write }: Operation, ttl: TtlOptions): string {
   const { bucket, key } = at;
   const head = { op: write?.op ?? 'check', bucket, key, ...(check && conditionOf(check)) };
   if (write === undefined || write.op === 'delete') return JSON.stringify(head);
-  const ttl = await ttlOf(write.op, write.expiry, check?.exists, () => bucketTtl(bucket));
   if (write.op === 'patch') {
     const lists = write.patches.map((patch) =>
       fromUtf8(patch())?.slice('{"operations":['.length, -']}'.length),

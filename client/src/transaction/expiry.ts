@@ -1,4 +1,3 @@
-import { invalidParameter } from '../errors.ts';
 import type { TtlOptions } from '../types.ts';
 import type { Target } from './handles.ts';
 
@@ -24,12 +23,14 @@ export function keptExpiry(earlier: Expiry | undefined, later: Expiry): Expiry {
 /**
  * The options with which one write does the same as all steps. `exists` is what a check requires of the key.
  * `bucketTtl` takes a request, which only a step without a TTL before one with a fallback needs.
+ * If no options suit both a new key and a stored one, `assumeExists` chooses one case, and makes it a condition.
  */
 export async function ttlOf(
   op: 'put' | 'patch',
   { ttlSeconds, keepTtl, fallbackSeconds }: Expiry,
   exists: boolean | undefined,
   bucketTtl: () => Promise<number | undefined>,
+  assumeExists: () => boolean,
 ): Promise<TtlOptions> {
   if (fallbackSeconds === 0) return { ttlSeconds, keepTtl };
   const keepsStored = op === 'patch' || keepTtl;
@@ -38,7 +39,5 @@ export async function ttlOf(
   const ifNew = (ttlSeconds ?? (await bucketTtl())) || fallbackSeconds;
   if (keepsStored && ifNew === fallbackSeconds) return ifStored;
   if (!keepsStored || exists === false) return { ttlSeconds: ifNew };
-  throw invalidParameter(
-    'The steps on one key give it one TTL if it is new, and another if it has no expiry. Give them the same TTL, or read or check the key in the transaction.',
-  );
+  return assumeExists() ? ifStored : { ttlSeconds: ifNew };
 }

@@ -2,7 +2,7 @@ import type * as wire from '@circlet/api/transactions.ts';
 import { type Stored, storedOf } from '../atomic/atomic-key.ts';
 import type { AtomicParts } from '../atomic/handle.ts';
 import type { Increment } from '../atomic/lanes.ts';
-import { toUtf8 } from '../bytes.ts';
+import { toBase64, toUtf8 } from '../bytes.ts';
 import { CircletError, withOutcome } from '../errors.ts';
 import { keyPath } from '../names.ts';
 import { quorumQuery } from '../query.ts';
@@ -13,12 +13,14 @@ import type { Call, Reply } from '../transport/call.ts';
 import type { Http } from '../transport/http.ts';
 import type { RequestOptions } from '../types.ts';
 import { identifyWrite } from '../writes/writes.ts';
-import { bodyOf } from './body.ts';
+import { Body } from './body.ts';
 import { TransactionError } from './error.ts';
 import type { Named } from './handles.ts';
 import type { Operation } from './plan.ts';
 import type { CommitOptions, Committed } from './types.ts';
 
+/** Each of 64 keys may need one correction, and another whenever it is created or deleted meanwhile. */
+const CORRECTIONS_MAX = 200;
 const JSON_BODY = { 'content-type': 'application/json' };
 export const COMMITTED: Shape = {
   'etag?': 'string',
@@ -46,12 +48,46 @@ export async function commit(
     for (const write of writes)
       if (write.op === 'put' && write.target.options.schema !== undefined)
         await abortable(write.target.codec.verify(write.value(), write.target), options.signal);
-    const body = await bodyOf(
+    const body = new Body(
       operations,
       async (bucket) => (await raw.getBucket(bucket, options)).properties.ttlSeconds,
     );
-    const reply = await send(http, operations, body, primary, options);
+    const reply = await sendCorrected(http, operations, body, primary, options);
     return committedOf(operations, jsonOf(reply, COMMITTED, 'unknown') as wire.TransactionResult);
+  });
+}
+
+/**
+ * Sends the body until its assumptions hold. Reading the keys instead would give a repeated commit another body, which
+ * its idempotency key forbids. The primary records each refusal under that key, so a repeat takes the same way to the
+ * same receipt. The next key is used only once nothing can commit under the last.
+ */
+async function sendCorrected(
+  http: Http,
+  operations: readonly Operation[],
+  body: Body,
+  primary: string | undefined,
+  options: CommitOptions,
+): Promise<Reply> {
+  let { idempotencyKey } = options;
+  for (let corrections = 0; corrections <= CORRECTIONS_MAX; corrections++) {
+    const bytes = await body.encode();
+    const refusal = idempotencyKey !== undefined && body.hasAssumptions ? { isFinal: false } : undefined;
+    try {
+      return await send(http, operations, { body: bytes, refusal }, primary, { ...options, idempotencyKey });
+    } catch (error) {
+      if (!body.correct(error)) throw error;
+    }
+    if (refusal?.isFinal)
+      idempotencyKey = toBase64(
+        new Uint8Array(
+          await crypto.subtle.digest('SHA-256', new TextEncoder().encode(`after ${idempotencyKey}`)),
+        ),
+      );
+  }
+  throw new CircletError('Other clients kept creating and deleting a key of the transaction.', {
+    code: 'contention',
+    retryable: true,
   });
 }
 
@@ -59,7 +95,7 @@ export async function commit(
 async function send(
   http: Http,
   operations: readonly Operation[],
-  body: Uint8Array,
+  { body, refusal }: Pick<Call, 'body' | 'refusal'>,
   primary: string | undefined,
   options: CommitOptions,
 ): Promise<Reply> {
@@ -74,8 +110,10 @@ async function send(
       ...JSON_BODY,
       'idempotency-key': identity?.idempotencyKey,
       'circlet-sequence': identity?.sequence,
+      'circlet-retry': refusal && 'true',
     },
     body,
+    refusal,
     isWrite: identity !== undefined,
     idempotent: identity?.idempotent ?? true,
     hasReceipt: identity?.idempotencyKey !== undefined,

@@ -170,8 +170,10 @@ export class Attempts {
     const error = responseError(response, call.isWrite, attempt.coordinator.url);
     this.#lastResponseError = error;
     if (!error.retryable) this.#avoidOvertaken(attempt);
-    if (response.headers['circlet-final'] === 'true')
+    if (response.headers['circlet-final'] === 'true') {
+      if (call.refusal) call.refusal.isFinal = true;
       return this.#settle?.({ error: withOutcome(error, call.isWrite ? 'none' : undefined) });
+    }
     // This response may be to the runtime's own repeat of a request that was applied.
     const hidesFirst = this.#parts.mayResend && call.isWrite && error.retryable;
     this.#mayBeApplied ||= error.outcome === 'unknown' || hidesFirst;

@@ -11,6 +11,8 @@ export interface Call {
   readonly isWrite: boolean;
   /** The request may be repeated after an attempt whose outcome is unknown, or beside one. */
   readonly idempotent: boolean;
+  /** Learns whether the key has recorded the call's refusal as the result of all attempts. */
+  readonly refusal?: { isFinal: boolean } | undefined;
   /** A repeat that arrives late would undo a later write, so the request is never sent beside another attempt. */
   readonly neverHedges?: boolean;
   /** A write of an atomic key, which recognises a repeat by its receipt. */

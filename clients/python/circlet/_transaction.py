@@ -4,6 +4,7 @@ import json
 from base64 import b64encode
 from collections.abc import Iterable
 from dataclasses import dataclass, field
+from hashlib import sha256
 from typing import TYPE_CHECKING, Any, Self, TypeAlias, overload
 
 from ._atomic import AsyncAtomic
@@ -144,6 +145,12 @@ def _ttl_fields(ttl: Ttl) -> Fields:
 
 
 async def commit(http: Http, plan: Plan, end: float, idempotency_key: str | None = None) -> Committed:
+    """Sends the plan until its assumptions hold.
+
+    Reading the keys instead would give a repeated commit another body, which its idempotency key forbids.
+    The primary records each refusal under that key, so a repeat takes the same way to the same receipt.
+    """
+    assumed: dict[Name, bool] = {}
     ttls: dict[str, int | None] = {}
 
     async def bucket_ttl(bucket: str) -> int | None:
@@ -152,12 +159,25 @@ async def commit(http: Http, plan: Plan, end: float, idempotency_key: str | None
             ttls[bucket] = response.json()["properties"].get("ttlSeconds")
         return ttls[bucket]
 
-    operations = await plan.operations(bucket_ttl)
-    names = list(operations)
-    if not names:
-        return Committed()
-    request = operations_request("POST", "/v1/transaction", operations.values())
-    request.only_reads = not plan.writes
+    while operations := await plan.operations(bucket_ttl, assumed):
+        request = operations_request("POST", "/v1/transaction", operations.values())
+        request.only_reads = not plan.writes
+        try:
+            return await _send(http, request, list(operations), end, idempotency_key)
+        except CircletError as error:
+            refused = (error.bucket or "", error.key or "")
+            if error.code != "precondition_failed" or refused not in assumed:
+                raise
+        assumed[refused] = not assumed[refused]
+        # The next key is used only once nothing can commit under the last.
+        if idempotency_key and request.received.get("circlet-final") == "true":
+            idempotency_key = b64encode(sha256(f"after {idempotency_key}".encode()).digest()).decode()
+    return Committed()
+
+
+async def _send(
+    http: Http, request: Request, names: list[Name], end: float, idempotency_key: str | None
+) -> Committed:
     try:
         if request.only_reads:
             response = await send(http, request, end)

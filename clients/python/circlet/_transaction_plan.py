@@ -76,8 +76,11 @@ class Plan:
             write["operations"] = earlier["operations"] + write["operations"]
         self.writes[name], self._fallbacks[name] = write, fallback
 
-    async def operations(self, bucket_ttl: BucketTtl) -> dict[Name, Fields]:
-        """The writes come first, in the caller's order, so the first operation is the primary."""
+    async def operations(self, bucket_ttl: BucketTtl, assumed: dict[Name, bool]) -> dict[Name, Fields]:
+        """The writes come first, in the caller's order, so the first operation is the primary.
+
+        `assumed` says whether a key has a value. It gains each unchecked key whose TTL depends on that.
+        """
         self.is_closed = True
         if self._impossible:
             is_lock = "ifLockToken" in self.checks.get(self._impossible, {})
@@ -88,10 +91,11 @@ class Plan:
         operations = {name: self._operation(name) for name in self.writes | self.checks}
         for name, fallback in self._fallbacks.items():
             if fallback:
-                operations[name] = _without(operations[name], *TTL) | await self._ttl(name, bucket_ttl)
+                ttl = await self._ttl(name, bucket_ttl, assumed)
+                operations[name] = _without(operations[name], *TTL) | ttl
         return operations
 
-    async def _ttl(self, name: Name, bucket_ttl: BucketTtl) -> Fields:
+    async def _ttl(self, name: Name, bucket_ttl: BucketTtl, assumed: dict[Name, bool]) -> Fields:
         """Returns the fields with which one write has the effect of both its own TTL and its fallback."""
         write, fallback = self.writes[name], self._fallbacks[name]
         keeps, exists = _keeps_expiry(write), self.checks.get(name, {}).get("exists")
@@ -103,11 +107,9 @@ class Plan:
             return if_stored
         if not keeps or exists is False:
             return {"ttlSeconds": if_new}
-        raise CircletError(
-            "invalid_parameter",
-            "The steps on one key give it one TTL if it is new, and another if it has no expiry. "
-            "Give them the same TTL, or read or check the key in the transaction.",
-        )
+        if assumed.setdefault(name, True):
+            return if_stored | {"ifMatch": "*"}
+        return {"ttlSeconds": if_new, "ifNoneMatch": "*"}
 
     def _operation(self, name: Name) -> Fields:
         operation: Fields = {"op": "check", "bucket": name[0], "key": name[1]} | self.writes.get(name, {})
