@@ -18,7 +18,7 @@ from urllib.parse import quote, urlencode
 
 import httpx
 
-from ._errors import ATTEMPTS, CircletError, check
+from ._errors import ATTEMPTS, CircletError, check, is_refusal
 from ._io import AsyncIO, BlockingIO, Stream
 from ._process import Process, process
 from ._secret_keys import batch_of, lacks_atomic_batches, response_in
@@ -290,6 +290,9 @@ class Http:
                     check(response)
                     return response
             except CircletError as error:
+                if error.code == "unexpected_response" and is_refusal(error):
+                    advice = "Django's sessions and cache.clear() need a proxy to admit POST /v1/batch."
+                    error.args = (error.code, f"{error.args[1]} {advice}")
                 if not lacks_atomic_batches(error):
                     raise
             self.warn("A coordinator runs 0.4.0 or earlier, so session keys stand in URLs. Upgrade it.")

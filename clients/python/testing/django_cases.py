@@ -261,6 +261,16 @@ def test_a_get_that_fails_inside_its_batch_is_repeated_and_logs_nobody_out() -> 
     assert not failures
 
 
+def test_a_proxy_that_refuses_batches_gets_no_cookie_and_the_error_names_the_route() -> None:
+    with (
+        patch.object(httpx.HTTPTransport, "handle_request", lambda *_: httpx.Response(403)),
+        requests() as seen,
+        pytest.raises(CircletError, match=r"status 403.*POST /v1/batch"),
+    ):
+        SessionStore().create()
+    assert {request.url.path for request in seen} == {"/v1/batch"}
+
+
 def test_requests_under_asgi_share_a_connection(bucket: str) -> None:
     async def visit() -> list[str]:
         async with httpx.AsyncClient(transport=httpx.ASGITransport(get_asgi_application())) as browser:
