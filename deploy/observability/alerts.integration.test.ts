@@ -92,6 +92,15 @@ const CASES: readonly Case[] = [
     },
   },
   {
+    alert: 'CircletRequestsSlow',
+    when: 'batches, which carry Django’s sessions, take up to a second',
+    series: {
+      'circlet_request_duration_bucket{circlet_operation="batch",le="0.1"}': ['0x90', '0+100000x90'],
+      'circlet_request_duration_bucket{circlet_operation="batch",le="1"}': ['0+10x90', '0+100000x90'],
+      'circlet_request_duration_bucket{circlet_operation="batch",le="+Inf"}': ['0+10x90', '0+100000x90'],
+    },
+  },
+  {
     alert: 'CircletStoreMissing',
     when: 'a node has lost its files',
     series: { circlet_store_missing: ['1x90', '0x90'] },

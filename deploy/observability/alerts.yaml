@@ -66,7 +66,7 @@ groups:
           runbook: docs/operations/alerts.md#circletrequestsfail
           runbook_url: https://git.example.org/circlet/blob/main/docs/operations/alerts.md#circletrequestsfail
       - alert: CircletRequestsSlow
-        expr: "histogram_quantile(0.99, sum by (namespace, le) (rate(circlet_request_duration_bucket{circlet_operation=~\"get|put|delete|atomic_(get|put|delete|patch)\"}[5m]))) > 0.5"
+        expr: "histogram_quantile(0.99, sum by (namespace, le) (rate(circlet_request_duration_bucket{circlet_operation=~\"get|put|delete|batch|atomic_(get|put|delete|patch)\"}[5m]))) > 0.5"
         for: 10m
         labels:
           severity: page

@@ -231,6 +231,14 @@ export const DASHBOARDS: Readonly<Record<string, Dashboard>> = {
         unit: 'short',
         lines: { p99: wholeQuantile(0.99, 'circlet_sibling_count', '') },
       },
+      {
+        title: 'Wait for a turn',
+        description: 'How long requests waited in a coordinator, for busy nodes or for a busy key.',
+        unit: 's',
+        lines: {
+          'p99 {{circlet_wait_cause}}': quantile(0.99, 'circlet_request_wait_duration', 'circlet_wait_cause'),
+        },
+      },
     ],
   },
 };
@@ -317,7 +325,8 @@ export const ALERTS: Readonly<Record<string, Alert>> = {
     summary: 'More than 0.1% of requests fail.',
   },
   CircletRequestsSlow: {
-    expr: 'histogram_quantile(0.99, sum by (namespace, le) (rate(circlet_request_duration_bucket{circlet_operation=~"get|put|delete|atomic_(get|put|delete|patch)"}[5m]))) > 0.5',
+    // Django's sessions, and the clients' gets of many keys, count as `batch`.
+    expr: 'histogram_quantile(0.99, sum by (namespace, le) (rate(circlet_request_duration_bucket{circlet_operation=~"get|put|delete|batch|atomic_(get|put|delete|patch)"}[5m]))) > 0.5',
     for: '10m',
     severity: 'page',
     summary: 'The p99 request latency exceeds 0.5 s.',

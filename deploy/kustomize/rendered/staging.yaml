@@ -169,7 +169,7 @@ data:
               runbook: docs/operations/alerts.md#circletrequestsfail
               runbook_url: https://git.example.org/circlet/blob/main/docs/operations/alerts.md#circletrequestsfail
           - alert: CircletRequestsSlow
-            expr: "histogram_quantile(0.99, sum by (namespace, le) (rate(circlet_request_duration_bucket{circlet_operation=~\"get|put|delete|atomic_(get|put|delete|patch)\"}[5m]))) > 0.5"
+            expr: "histogram_quantile(0.99, sum by (namespace, le) (rate(circlet_request_duration_bucket{circlet_operation=~\"get|put|delete|batch|atomic_(get|put|delete|patch)\"}[5m]))) > 0.5"
             for: 10m
             labels:
               severity: page
@@ -1693,6 +1693,50 @@ data:
               },
               "expr": "ceil(histogram_quantile(0.99, sum by (le) (rate(circlet_sibling_count_bucket{namespace=\"$namespace\"}[$__rate_interval]))))",
               "legendFormat": "p99"
+            }
+          ]
+        },
+        {
+          "id": 7,
+          "type": "timeseries",
+          "title": "Wait for a turn",
+          "description": "How long requests waited in a coordinator, for busy nodes or for a busy key.",
+          "datasource": {
+            "type": "prometheus",
+            "uid": "$source"
+          },
+          "gridPos": {
+            "x": 0,
+            "y": 24,
+            "w": 12,
+            "h": 8
+          },
+          "fieldConfig": {
+            "defaults": {
+              "unit": "s",
+              "min": 0
+            },
+            "overrides": []
+          },
+          "options": {
+            "legend": {
+              "displayMode": "list",
+              "placement": "bottom"
+            },
+            "tooltip": {
+              "mode": "multi",
+              "sort": "desc"
+            }
+          },
+          "targets": [
+            {
+              "refId": "A",
+              "datasource": {
+                "type": "prometheus",
+                "uid": "$source"
+              },
+              "expr": "histogram_quantile(0.99, sum by (le, circlet_wait_cause) (rate(circlet_request_wait_duration_bucket{namespace=\"$namespace\"}[$__rate_interval])))",
+              "legendFormat": "p99 {{circlet_wait_cause}}"
             }
           ]
         }
