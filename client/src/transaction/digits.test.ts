@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { expect, it } from 'vitest';
 import { fromUtf8, toUtf8 } from '../bytes.ts';
 import { Codec } from '../codec.ts';

@@ -70,12 +70,16 @@ class Calls(WithBucket):
         def note(entry: Any) -> None:
             seen.append(entry.revision)
 
+        def call_bases(entry: Any) -> None:
+            plain.__post_init__(entry)
+            cast(Any, super(plain, entry)).__post_init__()
+
         plain, mixin = extend(circlet.Entry, __post_init__=note), type("Mixin", (), {"__post_init__": note})
         own = [("own", dataclasses.InitVar[int], 7)]
         for subclass in (
             plain,
             extend(plain),
-            extend(plain, __post_init__=plain.__post_init__),
+            extend(plain, __post_init__=call_bases),
             extend(mixin, circlet.Entry),
             extend(circlet.Entry, mixin),
             extend(circlet.Entry, fields=own, __post_init__=lambda _, own: seen.append(own)),
