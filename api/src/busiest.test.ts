@@ -13,15 +13,36 @@ const hidden = (id: string, load: number): BusyEntry => ({ kind: 'key', bucket: 
 it("the coordinators' loads add up, also for keys without a name", () => {
   expect(
     combined([
-      { total: 10, refused: 1, busiest: [hidden('a', 1), hidden('b', 2), caller('shop', 10, 1)] },
-      { total: 20, refused: 2, busiest: [hidden('a', 4), caller('shop', 20, 2)] },
+      { total: 200, refused: 1, busiest: [hidden('a', 40), hidden('b', 80), caller('shop', 200, 1)] },
+      { total: 100, refused: 2, busiest: [hidden('a', 50), caller('shop', 100, 2)] },
     ]),
   ).toEqual({
     coordinators: 2,
-    total: 30,
+    total: 300,
     refused: 3,
-    busiest: [caller('shop', 30, 3), hidden('a', 5), hidden('b', 2)],
+    busiest: [caller('shop', 300, 3), hidden('a', 90), hidden('b', 80)],
   });
+});
+
+it('the sum leaves out a key with little load, and every key of a light load', () => {
+  const busiest = [hidden('busy', 75), hidden('quiet', 74), caller('shop', 20)];
+  expect(combined([{ total: 1_500, refused: 0, busiest }]).busiest).toEqual([busiest[0], busiest[2]]);
+  expect(combined([{ total: 1_499, refused: 0, busiest }]).busiest).toEqual([busiest[2]]);
+});
+
+it.each([
+  'django-cache:/:1:django.contrib.sessions.cache*',
+  'django-cache:shop/shop:1:django.contrib.sessions.cached_db*',
+  'django-cache:@shop.key/anengineofourownwithalongprefix*:1',
+])('the cookie in %s is cut once, whether or not a coordinator has cut it', (key) => {
+  const whole = key.replace('*', 'k3x9q2m7'.padEnd(32, 'z'));
+  const cut = key.replace('*', 'k3x9q2m7…');
+  const busiest = [whole, cut].map(
+    (name): BusyEntry => ({ kind: 'atomic_key', bucket: 'b', name, load: 900, refused: 0 }),
+  );
+  expect(combined([{ total: 1_800, refused: 0, busiest }]).busiest).toMatchObject([
+    { name: cut, load: 1_800 },
+  ]);
 });
 
 it('an entry is notable for its share of a heavy load, or for being refused', () => {

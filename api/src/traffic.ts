@@ -36,7 +36,12 @@ const failureSchema = z.object({
 
 const busyEntrySchema = z.object({
   kind: z.enum(['caller', 'bucket', 'key', 'atomic_key', 'lock']),
-  name: z.string().optional().describe('Absent for a key or lock in a bucket that the token may not read.'),
+  name: z
+    .string()
+    .optional()
+    .describe(
+      'Absent for a key or lock in a bucket that the token may not read. The cookie in the key of a Django session is cut short.',
+    ),
   bucket: z.string().optional().describe('The bucket of a key or lock.'),
   id: z.string().optional().describe('Stands for an absent name, and is the same on every coordinator.'),
   load: z
@@ -55,7 +60,7 @@ export const loadSchema = z
     busiest: z
       .array(busyEntrySchema)
       .describe(
-        'Up to ten of each kind with 1% of the total or more, and the ten most refused callers and buckets.',
+        'Up to ten of each kind with 1% of the total or more, and the ten most refused callers and buckets. A key or lock also needs a load of 15.',
       ),
   })
   .meta({ id: 'Load' });

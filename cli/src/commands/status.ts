@@ -48,7 +48,9 @@ async function showStatus(options: GlobalOptions): Promise<ExitCode> {
     Promise.all([client.cluster(), client.nodes()]),
   );
   const isBusDown = busOutageOf(cluster) !== undefined;
-  const [recent, load] = await Promise.all([recentOf(client), loadOf(options)]);
+  const recent = await recentOf(client);
+  // Last, because it can use up a token's rate limit.
+  const load = await loadOf(options);
   const nodes = withMissingStores(
     listed.map((node) => ({ ...node, status: isBusDown ? 'unknown' : statusOf(node) })),
     recent.events,

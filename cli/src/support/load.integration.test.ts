@@ -5,7 +5,7 @@ import { deadUrl, edit, listen } from '@circlet/cluster/testing/fault-proxy.ts';
 import { clusterForFile } from '@circlet/cluster/testing/fixtures.ts';
 import { expect, onTestFinished, test } from 'vitest';
 import { jsonOf } from '../../testing/cli.ts';
-import { cluster, proxy, useCluster } from '../../testing/cluster.ts';
+import { cluster, problem, proxy, useCluster } from '../../testing/cluster.ts';
 import { callCli } from '../../testing/in-process.ts';
 
 await useCluster();
@@ -37,7 +37,7 @@ async function balancer(): Promise<string> {
 test('status finds the flooded coordinator behind a balancer, and shows its busy key as text', async () => {
   expect(await status(await balancer())).toContain(
     [
-      'Load of the last minute through the 2 coordinators that answered: 2,001. A small get or put counts 1.',
+      'Load of the last minute through the 2 coordinators that answered: 2,001 units. A small get or put is one unit.',
       'KIND    NAME                                                       LOAD  SHARE  GOT 429',
       'caller  anonymous                                                 2,001   100%        0',
       'bucket  busy                                                      2,000    99%        0',
@@ -67,10 +67,21 @@ test('status counts each coordinator of --url once, and warns of one that does n
 });
 
 test('status gives a light load one line, and a coordinator of an earlier release none', async () => {
-  expect(await status(cluster.url)).toMatch(/^Load of .* the one coordinator that answered: 1\.\n(?!KIND)/m);
+  expect(await status(cluster.url)).toMatch(
+    /^Load of .* the one coordinator that answered: 1 unit\..*\n(?!KIND)/m,
+  );
   proxy.fault = ({ path }) =>
     path.endsWith('traffic') ? edit<Traffic>((real) => ({ ...real, load: undefined })) : undefined;
   expect(await status(proxy.url)).not.toContain('Load');
+});
+
+test('status shows the load without a warning to a token of five requests a second', async () => {
+  let requests = 0;
+  proxy.fault = () => (++requests > 5 ? problem('overloaded', { reason: 'rate' }) : undefined);
+  const { stdout, stderr } = await callCli(['status', '--url', proxy.url]);
+  expect(String(stdout)).toContain('the one coordinator that answered');
+  expect(stderr).not.toContain('429');
+  expect(requests).toBe(6);
 });
 
 test("a report's traffic, events and metrics do not name the busy key", async () => {

@@ -1,5 +1,5 @@
 import { formatPercent } from '@circlet/api/availability.ts';
-import { combined, type CombinedLoad, coverageOf, LABELS, notable } from '@circlet/api/busiest.ts';
+import { combined, type CombinedLoad, LABELS, notable, summaryOf } from '@circlet/api/busiest.ts';
 import type { BusyEntry, Load, Traffic } from '@circlet/api/traffic.ts';
 import { CircletError } from '@circlet/client/index.ts';
 import type { Shape } from '@circlet/client/shape.ts';
@@ -38,18 +38,21 @@ async function loadsBehind(url: string, options: GlobalOptions): Promise<Readonl
   const loads = new Map<string, Load>();
   let asked = 0;
   for (let wanted = CONNECTIONS_PER_COORDINATOR; asked < wanted; ) {
-    const results = await Promise.all(Array.from({ length: wanted - asked }, ask));
+    // The rounds double, so that few requests exceed a token's rate limit.
+    const length = Math.min(wanted - asked, Math.max(1, asked));
+    const results = await Promise.all(Array.from({ length }, ask));
     for (const result of results)
       if (!(result instanceof CircletError) && result.load) loads.set(result.instance, result.load);
     const error = results.find((result) => result instanceof CircletError);
     if (error !== undefined) {
-      if (error.status !== 404)
+      const hasUsedUpRate = error.problem?.reason === 'rate' && loads.size > 0;
+      if (error.status !== 404 && !hasUsedUpRate)
         sayWarning(`The load may lack a coordinator at ${new URL(url).origin}: ${reasonOf(error)}.`);
       // A coordinator that hangs would make each further round wait too.
       break;
     }
-    asked = wanted;
-    wanted = Math.min(CONNECTIONS_MAX, loads.size * CONNECTIONS_PER_COORDINATOR);
+    asked += length;
+    wanted = Math.min(CONNECTIONS_MAX, Math.max(1, loads.size) * CONNECTIONS_PER_COORDINATOR);
   }
   return loads;
 }
@@ -57,8 +60,7 @@ async function loadsBehind(url: string, options: GlobalOptions): Promise<Readonl
 /** Returns nothing for an idle cluster, and one line if the load is light. */
 export function loadTable(load: CombinedLoad | undefined): string {
   if (load === undefined || load.total === 0) return '';
-  const refused = load.refused === 0 ? '' : `, of which ${formatCount(load.refused)} got 429`;
-  const line = `Load of the last minute through ${coverageOf(load)}: ${formatCount(load.total)}${refused}.`;
+  const line = summaryOf(load);
   const entries = notable(load);
   if (entries.length === 0) return `${line}\n`;
   const columns: readonly Column<BusyEntry>[] = [
@@ -68,7 +70,7 @@ export function loadTable(load: CombinedLoad | undefined): string {
     { title: 'SHARE', value: (entry) => formatPercent(entry.load / load.total), align: 'right' },
     { title: 'GOT 429', value: (entry) => formatCount(entry.refused), align: 'right' },
   ];
-  return `\n${line} A small get or put counts 1.\n${formatTable(columns, entries)}`;
+  return `\n${line}\n${formatTable(columns, entries)}`;
 }
 
 function nameOf({ name, bucket }: BusyEntry): string {

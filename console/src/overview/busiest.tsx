@@ -1,5 +1,5 @@
 import { formatPercent } from '@circlet/api/availability.ts';
-import { type CombinedLoad, coverageOf, LABELS, notable } from '@circlet/api/busiest.ts';
+import { type CombinedLoad, LABELS, notable, summaryOf } from '@circlet/api/busiest.ts';
 import type { BusyEntry } from '@circlet/api/traffic.ts';
 import type { VNode } from 'preact';
 import { Name } from '../keys/names.tsx';
@@ -10,12 +10,8 @@ import { Card, Table } from '../ui/parts.tsx';
 export function BusiestCard({ load }: { readonly load: CombinedLoad }): VNode | null {
   const entries = notable(load);
   if (entries.length === 0) return null;
-  const refused = load.refused === 0 ? '' : `, of which ${formatCount(load.refused)} got 429`;
   return (
-    <Card
-      title="Busiest callers, buckets and keys"
-      hint={`The load of the last minute through ${coverageOf(load)} is ${formatCount(load.total)}${refused}. A small get or put counts 1.`}
-    >
+    <Card title="Busiest callers, buckets and keys" hint={summaryOf(load)}>
       <Table label="Load">
         <thead>
           <tr>

@@ -1,3 +1,4 @@
+import { BUSY_LOAD, withoutCookie } from '@circlet/api/busiest.ts';
 import type { BusyEntry, Load } from '@circlet/api/traffic.ts';
 import { latin1 } from '@circlet/shared/codec/bytes.ts';
 import type { SipKey } from '@circlet/shared/hash/siphash.ts';
@@ -69,8 +70,11 @@ export class RecentLoad {
     const total = totalOf(loads);
     const busiest = KINDS.flatMap((kind) => {
       const [load, refused] = [totalsOf(loads, kind), totalsOf(refusals, kind)];
-      const heavy = heaviest(load).filter((name) => (load.get(name) ?? 0) >= SHARE_MIN * total);
-      const names = kind === 'caller' || kind === 'bucket' ? [...heavy, ...heaviest(refused)] : heavy;
+      const isKey = kind !== 'caller' && kind !== 'bucket';
+      // A key can be a secret, and in a light load a single request has a large share.
+      const least = SHARE_MIN * (isKey ? Math.max(total, BUSY_LOAD) : total);
+      const heavy = heaviest(load).filter((name) => (load.get(name) ?? 0) >= least);
+      const names = isKey ? heavy : [...heavy, ...heaviest(refused)];
       return Array.from(new Set(names), (name) => ({
         kind,
         ...this.describe(kind, name, mayRead),
@@ -90,7 +94,7 @@ export class RecentLoad {
     if (kind === 'caller' || kind === 'bucket') return { name };
     const parts = splitKey(Buffer.from(name, 'latin1'));
     const bucket = Buffer.from(parts.bucket).toString();
-    if (mayRead(bucket)) return { bucket, name: Buffer.from(parts.key).toString() };
+    if (mayRead(bucket)) return { bucket, name: withoutCookie(Buffer.from(parts.key).toString()) };
     // With the secret, nobody can check a guess at the name.
     return { bucket, id: hash('sha256', `busy key ${this.options.clusterKey.join()} ${name}`).slice(0, 16) };
   }

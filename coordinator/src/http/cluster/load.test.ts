@@ -23,6 +23,8 @@ const TOKENS = [
   },
 ];
 const OVERLOADED = { code: 'overloaded', outcome: 'none', retryAfterMs: 1 } as const;
+/** The least load for which a key is listed. */
+const LISTED = 15;
 const LARGE = 'x'.repeat(10 * 16 * 1024 + 100);
 
 /** An app in which each token is its own name. */
@@ -59,20 +61,22 @@ const put = (bucket: string, key: string, value = 'v') => ({
 
 it('the load tells a key, an atomic key and a lock apart, however a request names them', async () => {
   const { send, lines } = rig();
-  await send('PUT /v1/kv/b/caf%C3%A9:1', 'v');
-  await send('GET /v1/kv/%62/caf%c3%a9%3A1');
-  await send('GET /v1/atomic/b/caf%C3%A9:1');
-  await send('GET /v1/locks/b/caf%C3%A9:1');
-  await send('PUT /v1/locks/b/caf%C3%A9:1');
-  const get = { op: 'get', bucket: 'b', key: 'café:1' };
-  await send('POST /v1/batch', { operations: [get, get, { ...get, atomic: true }] }, 'root');
+  for (let i = 0; i < 10; i++) {
+    await send('PUT /v1/kv/b/caf%C3%A9:1', 'v');
+    await send('GET /v1/kv/%62/caf%c3%a9%3A1');
+    await send('GET /v1/atomic/b/caf%C3%A9:1');
+    await send('GET /v1/locks/b/caf%C3%A9:1');
+    await send('PUT /v1/locks/b/caf%C3%A9:1');
+    const get = { op: 'get', bucket: 'b', key: 'café:1' };
+    await send('POST /v1/batch', { operations: [get, get, { ...get, atomic: true }] }, 'root');
+  }
   expect(await lines()).toEqual([
-    'caller shop 6 0',
-    'caller root 3 0',
-    'bucket b 9 0',
-    'key b/café:1 4 0',
-    'atomic_key b/café:1 2 0',
-    'lock b/café:1 3 0',
+    'caller shop 60 0',
+    'caller root 30 0',
+    'bucket b 90 0',
+    'key b/café:1 40 0',
+    'atomic_key b/café:1 20 0',
+    'lock b/café:1 30 0',
   ]);
 });
 
@@ -180,15 +184,26 @@ it('the load is that of the last minute, and has neither strangers nor invalid n
 it('a key that the token may not read has no name, but the same id on every coordinator', async () => {
   const [first, second] = await Promise.all(
     [rig(), rig()].map(async ({ send, load }) => {
-      for (const key of ['open/shown', 'closed/secret', 'closed/other']) await send(`GET /v1/kv/${key}`);
+      for (const key of ['open/shown', 'closed/secret', 'closed/other'])
+        for (let i = 0; i < LISTED; i++) await send(`GET /v1/kv/${key}`);
       return (await load('operator')).busiest.filter(({ kind }) => kind === 'key');
     }),
   );
-  const counts = { kind: 'key', load: 1, refused: 0 };
+  const counts = { kind: 'key', load: LISTED, refused: 0 };
   const hidden = { ...counts, bucket: 'closed', id: expect.stringMatching(/^[0-9a-f]{16}$/) };
   expect(first).toEqual([{ ...counts, bucket: 'open', name: 'shown' }, hidden, hidden]);
   expect(first![1]!.id).not.toBe(first![2]!.id);
   expect(second).toEqual(first);
+});
+
+it('the load names no quiet key, and no whole session cookie', async () => {
+  const { send, lines } = rig();
+  const session = `django-cache:/:1:django.contrib.sessions.cache${'x'.repeat(32)}`;
+  const path = `/v1/atomic/b/${encodeURIComponent(session)}`;
+  for (let i = 1; i < LISTED; i++) await send(`GET ${path}`);
+  expect(await lines()).toEqual(['caller shop 14 0', 'bucket b 14 0']);
+  await send(`GET ${path}`);
+  expect(await lines()).toContain(`atomic_key b/${session.slice(0, -24)}… 15 0`);
 });
 
 it('a busy key is in no log or span, and in the traffic only on request', async () => {
@@ -202,8 +217,8 @@ it('a busy key is in no log or span, and in the traffic only on request', async 
   });
   port.failures.push(OVERLOADED);
   await send('PUT /v1/kv/b/secret', 'v');
-  await send('POST /v1/batch', { operations: [put('b', 'secret')] });
-  expect(await lines()).toContain('key b/secret 2 1');
+  await send('POST /v1/batch', { operations: Array.from({ length: LISTED }, () => put('b', 'secret')) });
+  expect(await lines()).toContain('key b/secret 16 1');
   write(await (await send('GET /v1/cluster/traffic')).json());
   expect(JSON.stringify(written)).toMatch(/http_problem.*audit_write.*"instance"/);
   expect(JSON.stringify(written)).toContain('http.route');
