@@ -100,6 +100,10 @@ func (a *Atomic[T]) Lock(ctx context.Context, key string, options ...Option) (*L
 	var last error
 	for failures := 0; ctx.Err() == nil; waits = room.rest(ctx, ticket) {
 		lock, err := a.client.contend(ctx, r, waits)
+		// A token can end during a wait. Only the refusal of a request with a fresh one is final.
+		if waits && details(err).Code == "unauthorized" {
+			lock, err = a.client.contend(ctx, r, false)
+		}
 		if !details(err).Transient && !errors.Is(err, ErrLockHeld) {
 			return lock, err
 		}

@@ -388,6 +388,26 @@ export const SCENARIOS: Record<string, (stage: Stage) => Promise<void>> = {
     ]);
   },
 
+  async 'a waiter and a follower outlast a token that ends during a wait, but not one that is refused again'({
+    begin,
+    proxy,
+    direct,
+    bucket,
+  }) {
+    const unauthorized = problem(401, 'unauthorized', {});
+    await using _ = await direct.atomic(bucket).lock('k', { ttlSeconds: 600 });
+    for (const op of ['turn', 'watchHolder'] as const) {
+      let waits = 0;
+      proxy.fault = ({ query }) => {
+        const isWait = Number(query.get('wait')) > 0;
+        if (isWait) waits++;
+        return isWait || waits >= 3 ? unauthorized : undefined;
+      };
+      await expectFailure(begin(op, ATOMIC).done, { code: 'unauthorized' });
+      expect(waits).toBe(3);
+    }
+  },
+
   async 'a URL with a wrong path is an error, not a missing key'({ call, proxy }) {
     for (const op of ['get', 'watch'] as const)
       await expectFailure(call(op, { urls: [`${proxy.url}/v1`] }), {

@@ -97,7 +97,9 @@ async function nextState(
         : readHolder(http, path, options);
     const result = await read.catch(asCircletError);
     if (result instanceof CircletError) {
-      if (!isTransient(result) && result.status !== METHOD_NOT_ALLOWED) throw result;
+      // A token can end during a wait, and the next request has a fresh one.
+      const hadOldToken = failures === 0 && result.code === 'unauthorized';
+      if (!hadOldToken && !isTransient(result) && result.status !== METHOD_NOT_ALLOWED) throw result;
       failures++;
       await pause(backoffMs(failures) + pauseMsAfter(result), options.signal);
     } else if (result.etag === known.etag) {

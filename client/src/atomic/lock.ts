@@ -143,7 +143,13 @@ class Acquisition {
     const limitMs = this.#leftMs() + TIMER_SLACK_MS;
     const grant = await within(limitMs, `waitMs of ${this.#waitMs}`, this.#options, (bounded) =>
       this.#requests.wait(this.#leftSeconds(WAIT_SECONDS_MAX), bounded),
-    );
+    ).catch(asCircletError);
+    if (grant instanceof CircletError) {
+      if (grant.code !== 'unauthorized') throw grant;
+      // A token can end during a wait. The next request has a fresh one, and does not wait, so its refusal is final.
+      this.#isInDoubt ||= grant.outcome === 'unknown';
+      return await this.#try();
+    }
     if (grant.waitedMs > 0)
       this.#parts.waitingRoom.lastContended = { path: this.#requests.path, ageMs: stopwatch() };
     return grant;

@@ -64,6 +64,10 @@ class _Acquisition:
             try:
                 return await (self._send(wait, {}) if wait else self._try(monotonic() + ATTEMPT_SECONDS))
             except CircletError as error:
+                # A token can end during a wait. Only the refusal of a request with a fresh one is final.
+                if wait and error.code == "unauthorized":
+                    wait = 0
+                    continue
                 is_worth_retrying = error.transient or error.code in ("lock_held", "lock_lost")
                 if self._left() == 0 or not is_worth_retrying:
                     raise
