@@ -6,7 +6,8 @@ import { explaining } from '../output/failure.ts';
 import { printableJson } from '../output/human.ts';
 import { forStdout, sayError, stdoutIsClosed, writeData } from '../output/terminal.ts';
 import { checkedName } from '../support/name-checks.ts';
-import { type GlobalOptions, tokenFrom, URL_DEFAULT } from '../support/settings.ts';
+import { type GlobalOptions, URL_DEFAULT } from '../support/settings.ts';
+import { tokenFrom } from '../support/token-source.ts';
 
 interface Options extends GlobalOptions {
   readonly watch?: true;
@@ -30,9 +31,7 @@ export function addHolder(program: Command): void {
 
 async function printHolder(bucket: string, key: string, options: Options): Promise<ExitCode> {
   const { url = URL_DEFAULT, timeout: timeoutMs, watch, o } = options;
-  // This reports an unreadable file now. The client reads it for each request, because a watch can outlast a token.
-  tokenFrom(options);
-  const locks = connect({ url, timeoutMs, token: () => tokenFrom(options), retry: false }).atomic(bucket);
+  const locks = connect({ url, timeoutMs, token: tokenFrom(options), retry: false }).atomic(bucket);
   const print = (holder: LockHolder | undefined) =>
     writeData(`${o === 'json' ? jsonOf(bucket, key, holder) : textOf(holder)}\n`);
   if (watch) {

@@ -40,12 +40,9 @@ export function addLock(program: Command): void {
     if (Buffer.byteLength(command.opts<Options>().value ?? '') > VALUE_BYTES_MAX)
       throw usageFailure(`--value may have at most ${VALUE_BYTES_MAX} bytes.`);
     const mark = process.env[KEEPER];
-    if (mark === undefined) process.exitCode = await runInForeground(name, words);
-    else
-      await keepLock(bucket, key, mark, {
-        value: defaultValue(words[0] ?? '', process.ppid),
-        ...command.optsWithGlobals<Options>(),
-      });
+    const options = command.optsWithGlobals<Options>();
+    if (mark === undefined) process.exitCode = await runInForeground(name, words, options.tokenFile);
+    else await keepLock(bucket, key, mark, { value: defaultValue(words[0] ?? '', process.ppid), ...options });
   });
 }
 

@@ -18,7 +18,8 @@ import { type AtomicOption, addAtomicOption } from '../support/atomic-option.ts'
 import { bufferOf, onlyValue } from '../support/client-results.ts';
 import { checkedBucket, checkedName } from '../support/name-checks.ts';
 import { mentionOtherKey, mentionOtherKeys } from '../support/other-kind.ts';
-import { addRetryOption, type GlobalOptions, tokenFrom, URL_DEFAULT } from '../support/settings.ts';
+import { addRetryOption, type GlobalOptions, URL_DEFAULT } from '../support/settings.ts';
+import { tokenFrom } from '../support/token-source.ts';
 import { withRetry } from '../support/with-retry.ts';
 import { documentOf } from './get.ts';
 
@@ -62,13 +63,10 @@ export function addWatch(program: Command): void {
 
 async function watch(bucket: string, key: string | undefined, options: Options): Promise<void> {
   const { prefix, atomic, o } = options;
-  // An unreadable token file fails here, with its name. Each reconnect reads it again, because tokens rotate.
-  const token = (): string | undefined => tokenFrom(options);
-  token();
   const { raw } = connect({
     url: options.url ?? URL_DEFAULT,
     timeoutMs: options.timeout,
-    token,
+    token: tokenFrom(options),
     retry: false,
   });
   const mentionOtherKind = (): Promise<void> =>

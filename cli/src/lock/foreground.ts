@@ -6,8 +6,14 @@ import { Failure } from '../output/failure.ts';
 import { FORWARDED, LockedCommand, statusOf } from './locked-command.ts';
 import { type FromKeeper, KEEPER, type ToKeeper } from './messages.ts';
 
+const STDIN = new Set(['/dev/stdin', '/dev/fd/0', '/proc/self/fd/0']);
+
 /** Starts a keeper, runs the command when the keeper has the lock, and returns the exit code. */
-export async function runInForeground(name: string, words: readonly string[]): Promise<number> {
+export async function runInForeground(
+  name: string,
+  words: readonly string[],
+  tokenFile = '',
+): Promise<number> {
   const mark = `_CIRCLET_LOCK_${randomBytes(16).toString('hex')}`;
   using command = new LockedCommand(words, mark);
   await command.prepare();
@@ -15,7 +21,7 @@ export async function runInForeground(name: string, words: readonly string[]): P
   const keeper = fork(entry, args, {
     env: { ...process.env, [KEEPER]: mark },
     // The token file can be one of the descriptors.
-    stdio: ['ignore', 'ignore', 'pipe', ...command.stdio.slice(3), 'ipc'],
+    stdio: [STDIN.has(tokenFile) ? 'inherit' : 'ignore', 'ignore', 'pipe', ...command.stdio.slice(3), 'ipc'],
     detached: true,
   });
   keeper.stderr?.on('data', (chunk: Buffer) => process.stderr.write(chunk));

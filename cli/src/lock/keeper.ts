@@ -8,7 +8,8 @@ import { EXIT } from '../output/exit-codes.ts';
 import { explain, Failure, reasonOf } from '../output/failure.ts';
 import { sayWarning } from '../output/terminal.ts';
 import { checkedName } from '../support/name-checks.ts';
-import { type GlobalOptions, tokenFrom, URL_DEFAULT } from '../support/settings.ts';
+import { type GlobalOptions, URL_DEFAULT } from '../support/settings.ts';
+import { tokenFrom } from '../support/token-source.ts';
 import { heldBy } from './holder-text.ts';
 import { FORWARDED, statusOf } from './locked-command.ts';
 import type { FromKeeper, ToKeeper } from './messages.ts';
@@ -34,10 +35,8 @@ export async function keepLock(bucket: string, key: string, mark: string, option
   const name = checkedName(bucket, key);
   // A service manager signals every process, and the lock must last until the command has stopped.
   for (const each of FORWARDED) process.removeAllListeners(each).on(each, () => undefined);
-  // This reports an unreadable file now. The client reads it for each request, because a lock can outlast a token.
-  tokenFrom(options);
   const { url = URL_DEFAULT, timeout: timeoutMs, ttl: ttlSeconds, wait: waitMs } = options;
-  const client = connect({ url, timeoutMs, token: () => tokenFrom(options) });
+  const client = connect({ url, timeoutMs, token: tokenFrom(options) });
   const waiting = new AbortController();
   process.once('disconnect', () => waiting.abort());
   if (!process.connected) return;

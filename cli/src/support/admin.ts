@@ -6,7 +6,8 @@ import { RETRYABLE_STATUS } from '@circlet/client/problems.ts';
 import { jsonOf } from '@circlet/client/responses.ts';
 import type { Shape } from '@circlet/client/shape.ts';
 import { repeat } from '@circlet/client/transport/retry.ts';
-import { type GlobalOptions, tokenFrom } from './settings.ts';
+import type { GlobalOptions } from './settings.ts';
+import { tokenFrom } from './token-source.ts';
 
 /** The options of commands that use the admin listener. */
 export interface AdminOptions extends GlobalOptions {

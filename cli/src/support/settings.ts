@@ -1,10 +1,10 @@
-import { readFileSync } from 'node:fs';
 import { type CallOptions, connect, type QuorumOptions, type RawClient } from '@circlet/client/index.ts';
 import { TIMEOUT_MS_MAX, TIMEOUT_MS_MIN } from '@circlet/client/limits.ts';
 import { type Command, InvalidArgumentError, Option } from 'commander';
 import { parseDuration } from '../output/duration.ts';
-import { fileFailure, usageFailure } from '../output/failure.ts';
+import { usageFailure } from '../output/failure.ts';
 import { sayWarning } from '../output/terminal.ts';
+import { tokenFrom } from './token-source.ts';
 
 /** Declares, parses and validates the options that commands share. */
 export type Format = 'table' | 'json';
@@ -145,23 +145,6 @@ export function connectionArguments(command: Command): string[] {
     ...(admin === '' ? given('url', '--url', url.join(',')) : given('admin', '--admin', admin)),
     ...given('tokenFile', '--token-file', tokenFile),
   ];
-}
-
-/** An empty CIRCLET_TOKEN counts as none. */
-export function tokenFrom({ tokenFile }: GlobalOptions): string | undefined {
-  return tokenFile === undefined ? process.env['CIRCLET_TOKEN']?.trim() || undefined : tokenIn(tokenFile);
-}
-
-function tokenIn(path: string): string {
-  let text: string;
-  try {
-    text = readFileSync(path, 'utf8').trim();
-  } catch (error) {
-    throw fileFailure(`read the token in ${path}`, error);
-  }
-  if (!/^[\x21-\x7e]+$/.test(text))
-    throw usageFailure(`${path} does not contain a token: expected one line without spaces.`);
-  return text;
 }
 
 /** One `--url` may hold several, and several add up. */
