@@ -17,7 +17,9 @@ export function savedAnswer({ version, root }, args) {
   let isHelp = false;
   for (let i = 0; i < args.length && args[i] !== '--'; i++) {
     const arg = args[i];
-    if (VERSION_FLAGS.includes(arg)) return { text: `${version}\n`, isUsageError: false };
+    // After an operand it may be data, which the command refuses.
+    if (VERSION_FLAGS.includes(arg))
+      return hasOperand ? undefined : { text: `${version}\n`, isUsageError: false };
     if (HELP_FLAGS.includes(arg)) isHelp = true;
     else if (valueFlags.includes(arg)) i++;
     else if (hasOperand || arg.startsWith('-')) continue;

@@ -1,5 +1,5 @@
 import { refuseRepeatedSelectors } from '@circlet/api/repeated-options.ts';
-import { Command } from 'commander';
+import type { Command } from 'commander';
 import manifest from '../package.json' with { type: 'json' };
 import { addBackup } from './commands/backup.ts';
 import { addBuckets } from './commands/buckets.ts';
@@ -28,6 +28,7 @@ import { addWait } from './commands/wait.ts';
 import { addWatch } from './commands/watch.ts';
 import { addToken } from './commands/token.ts';
 import { EXIT_CODES_HELP } from './output/exit-codes.ts';
+import { DashSafeProgram, unknownOption } from './support/dashed-data.ts';
 import { addGlobalOptions } from './support/settings.ts';
 import { sayError } from './output/terminal.ts';
 
@@ -69,7 +70,8 @@ function usageError(text: string, typed = ''): string {
   const line = text
     .replace(/^error: /, '')
     .trim()
-    .replaceAll('\n', ' ');
+    .replaceAll('\n', ' ')
+    .replace(/^unknown option '(.*)'$/s, (_, word: string) => unknownOption(word));
   if (typed === 'explain' && line.startsWith("unknown command 'transaction'"))
     return 'to explain a transaction, run "circlet transaction --explain", which also applies it.';
   const unknown = `unknown command '${typed}'`;
@@ -81,7 +83,7 @@ function usageError(text: string, typed = ''): string {
 
 /** Builds the command tree. The program throws CommanderError instead of exiting. */
 export function createProgram(): Command {
-  const program: Command = new Command('circlet')
+  const program: Command = new DashSafeProgram('circlet')
     .description(DESCRIPTION)
     .version(manifest.version)
     .configureHelp({ showGlobalOptions: true })
