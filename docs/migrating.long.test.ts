@@ -93,7 +93,11 @@ describe.runIf(findProgram('jq'))('the recipes for other stores', { timeout: 120
 
       redis(['ZADD', 'ranks', '1', 'a']);
       redis(['-x', 'RPUSH', 'blobs'], BINARY);
-      expect(copy()).toMatchObject({ status: 1, messages: expect.stringContaining('2 records of - failed') });
+      redis(['-n', '1', 'SET', 'elsewhere', '1']);
+      const { status, messages } = copy();
+      expect(status).toBe(1);
+      for (const part of ['2 records of - failed', '"ranks"', '"blobs"', 'Database 1 has keys'])
+        expect(messages).toContain(part);
       redis(['SHUTDOWN', 'NOSAVE']);
       expect(copy().status).not.toBe(0);
     },

@@ -558,3 +558,24 @@ test('import refuses a pipe in an unnamed encoding without waiting for its end',
   expect(await done).toMatchObject({ code: 1, stderr: expect.stringContaining('--encoding windows-1252') });
   expect(await stored()).toEqual(new Map());
 });
+
+test.each([
+  ['an exported line without a value', '--format ndjson', '{"key":"17","contentType":"text/plain"}'],
+  [
+    'an exported line that is not UTF-8',
+    '--format ndjson --encoding utf-8',
+    '{"atomicKey":"17","value":["\xff"]}',
+  ],
+  ['a JSON record', '--format ndjson --key id --value v', '{"id":17}'],
+  ['a member of a map', '--format map --value v', '{"17":{}}'],
+  ['a CSV row', '--format csv --key id', 'id,v\n1,a\n17,a,b'],
+  ['a refused record', '--format ndjson --key id', `{"id":17,"v":"${'x'.repeat(VALUE_BYTES_MAX)}"}`],
+])('import names the key of %s', async (_, options, text) => {
+  const stdin = Buffer.from(`${text}\n`, 'latin1');
+  expect(
+    await callCli(['import', bucket, '-', '--url', proxy.url, ...options.split(' ')], { stdin }),
+  ).toMatchObject({
+    code: 1,
+    stderr: expect.stringContaining('The key is "17".'),
+  });
+});

@@ -1,5 +1,6 @@
 import { statSync } from 'node:fs';
 import { resolve } from 'node:path';
+import { withoutCookie } from '@circlet/api/busiest.ts';
 import type { CircletError } from '@circlet/client/index.ts';
 import { BATCH_OPERATIONS_MAX } from '@circlet/client/limits.ts';
 import { type Command, Option } from 'commander';
@@ -310,10 +311,11 @@ function progressOf({ settled, failed, position, trouble }: Tally) {
 }
 
 function printFailure(record: AnyRecord, error: CircletError | undefined): void {
-  if (record.kind === 'malformed') sayWarning(`line ${record.line}: ${record.reason}.`);
+  const key = record.key === undefined ? '' : ` The key is ${JSON.stringify(withoutCookie(record.key))}.`;
+  if (record.kind === 'malformed') sayWarning(`line ${record.line}: ${record.reason}.${key}`);
   else if (error?.code === SUPERSEDED)
-    sayWarning(`line ${record.line}: deleted, overwritten or expired since an earlier import.`);
-  else if (error !== undefined) sayWarning(explain(`store line ${record.line}`, error).message);
+    sayWarning(`line ${record.line}: deleted, overwritten or expired since an earlier import.${key}`);
+  else if (error !== undefined) sayWarning(explain(`store line ${record.line}`, error).message + key);
 }
 
 /** Another run alone helps only with the records whose error may pass. */

@@ -10,6 +10,7 @@ import {
   type RecordReader,
   TEXT_TYPE,
   keyFault,
+  validKey,
 } from './record.ts';
 import type { Remarks } from '../report/remarks.ts';
 import { type Piece, Splitter } from './splitter.ts';
@@ -99,6 +100,8 @@ export class CsvTable implements RecordReader {
           kind: 'malformed',
           number,
           line,
+          // A missing or stray separator shifts every field but the first.
+          key: typeof fields !== 'string' && this.#keyAt === 0 ? validKey(fields[0]) : undefined,
           reason: made + this.#advice(piece),
           source: piece.bytes,
         });

@@ -5,7 +5,7 @@ import { isJsonType, onOneLine } from '../../output/export-format.ts';
 import { mayHaveAtomicKeys } from '../../support/atomic-option.ts';
 import { nameFault } from '../../support/name-checks.ts';
 import { membersOf, partsOf } from './json-parts.ts';
-import { type ImportRecord, JSON_TYPE, keyFault, type Put, TEXT_TYPE } from './record.ts';
+import { type ImportRecord, JSON_TYPE, keyFault, type Put, TEXT_TYPE, validKey } from './record.ts';
 
 /** Reads the lines that `export-format.ts` writes, and those of earlier releases. */
 
@@ -54,6 +54,12 @@ export function readExportLine(bytes: Buffer): ParsedLine | PropertiesLine | str
     if (error instanceof Malformed) return error.message;
     throw error;
   }
+}
+
+/** Returns the key of a malformed line, if it has a valid one. */
+export function keyInExportLine(bytes: Buffer): string | undefined {
+  const line = parsed(bytes.toString());
+  return isObject(line) ? validKey(line['key'] ?? line['atomicKey']) : undefined;
 }
 
 /**

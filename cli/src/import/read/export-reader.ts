@@ -1,6 +1,7 @@
 import { usageFailure } from '../../output/failure.ts';
 import {
   EXPORT_LINE_BYTES_MAX,
+  keyInExportLine,
   NO_CONTENT_TYPE,
   NOT_AN_EXPORT,
   type PropertiesLine,
@@ -17,9 +18,16 @@ export function exportReader(onProperties: ((line: PropertiesLine) => void) | un
   const mismatch = isAll ? NOT_OF_ALL : OF_ALL;
   return {
     recordBytesMax: EXPORT_LINE_BYTES_MAX,
+    keyOf: keyInExportLine,
     read: (source, position) => {
       const parsed = readExportLine(source);
-      const fails = (reason: string) => ({ kind: 'malformed' as const, ...position, reason, source });
+      const fails = (reason: string) => ({
+        kind: 'malformed' as const,
+        ...position,
+        key: keyInExportLine(source),
+        reason,
+        source,
+      });
       if (parsed === NO_CONTENT_TYPE && position.number === 1)
         throw usageFailure(
           `line ${position.line} lacks the field "contentType" of the export format. Add it, or read other records with '--key <field>'.`,

@@ -14,6 +14,8 @@ import { isJsonComment, titlesAboveJson } from './titles.ts';
 export interface KeylessReader {
   /** The longest record that it accepts. */
   readonly recordBytesMax: number;
+  /** The key of a malformed record, if it has one. */
+  keyOf(source: Buffer): string | undefined;
   /**
    * `json` is valid UTF-8, but not checked to be JSON. The result is undefined for a line that is no record, which
    * then takes no number. An InputError ends the import.
@@ -138,9 +140,11 @@ export class JsonReader implements RecordReader {
   #recordOf({ line, lastLine, bytes, tooLong, isMember }: Piece, number: number): AnyRecord | undefined {
     const { fields, keyless } = this.#options;
     const source = isMember === true ? Buffer.concat([Buffer.from('{'), bytes, Buffer.from('}')]) : bytes;
+    const isKeyless = isMember !== true && fields.keyPath === undefined;
     const malformed = (why: string): AnyRecord => {
       const reason = lastLine > line ? `${why} (the record runs to line ${lastLine})` : why;
-      return { kind: 'malformed', number, line, reason: reason + this.#advice, source };
+      const key = isKeyless ? keyless?.keyOf(source) : fields.keyOf(source, isMember === true);
+      return { kind: 'malformed', number, line, key, reason: reason + this.#advice, source };
     };
     if (tooLong) {
       const mayWrap =
@@ -148,7 +152,7 @@ export class JsonReader implements RecordReader {
       return malformed(`longer than ${this.#bytesMax} bytes${mayWrap ? TOO_LONG_ADVICE : ''}`);
     }
     if (!isUtf8(source)) return malformed('not valid UTF-8');
-    if (isMember !== true && fields.keyPath === undefined) {
+    if (isKeyless) {
       if (keyless === undefined || fields.hasValue) throw missingKey();
       return keyless.read(source, { number, line });
     }

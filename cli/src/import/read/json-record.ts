@@ -9,7 +9,7 @@ import {
 } from '../fields.ts';
 import type { Remarks } from '../report/remarks.ts';
 import { arraysWithKey } from './json-layout.ts';
-import { JSON_TYPE, TEXT_TYPE, keyFault } from './record.ts';
+import { JSON_TYPE, TEXT_TYPE, keyFault, validKey } from './record.ts';
 
 interface KeyAndValue {
   readonly key: string;
@@ -71,6 +71,16 @@ export class JsonFields {
     return keyFault(name) ?? this.#valueOf(name, record, bytes, this.#valuePath ?? []);
   }
 
+  /** Returns the key of a malformed record or member, if it has a valid one. */
+  keyOf(source: Buffer, isMember: boolean): string | undefined {
+    const json = source.toString();
+    const parsed = parse(json);
+    if (typeof parsed === 'string') return undefined;
+    const member = isMember ? Object.keys(parsed.record ?? {}) : [];
+    if (this.#keyPath === undefined) return validKey(member[0]);
+    return validKey(keyAt(parsed.record, json, source, [...member, ...this.#keyPath]));
+  }
+
   #make(record: unknown, json: string, bytes: Buffer): KeyAndValue | string {
     if (!this.#isSpelled && this.keyIn(record) !== undefined) {
       this.#spellAs(record);
@@ -79,8 +89,7 @@ export class JsonFields {
         .map(formatFieldPath);
     }
     const path = this.#keyPath ?? [];
-    const found = fieldAt(record, path);
-    const key = typeof found === 'number' ? numericKey(found, json, bytes, path) : found;
+    const key = keyAt(record, json, bytes, path);
     if (typeof key !== 'string')
       return `field "${formatFieldPath(path)}" is missing, or is neither a string nor a number${this.#advice(record)}`;
     const fault = keyFault(key);
@@ -134,6 +143,11 @@ function parse(json: string): { readonly record: unknown } | string {
     const advice = json.trim() === '[' ? ARRAY_ADVICE : '';
     return `not valid JSON: ${message.replace(/ \(line \d+ column \d+\)$/, '')}${advice}`;
   }
+}
+
+function keyAt(record: unknown, json: string, bytes: Buffer, path: FieldPath): unknown {
+  const found = fieldAt(record, path);
+  return typeof found === 'number' ? numericKey(found, json, bytes, path) : found;
 }
 
 /** A whole number is written plainly, so that `1.0` and `1` are one key. Any other keeps the spelling of the file. */

@@ -60,7 +60,7 @@ export interface MalformedRecord {
   readonly kind: 'malformed';
   readonly number: number;
   readonly line: number;
-  readonly key?: string;
+  readonly key?: string | undefined;
   readonly reason: string;
   /** Its beginning, for the errors file. */
   readonly source: Buffer;
@@ -92,6 +92,10 @@ export const TEXT_TYPE = 'text/plain; charset=utf-8';
 /** Returns why the string is not a valid key, or undefined. */
 export function keyFault(key: string): string | undefined {
   return nameFault('key', key);
+}
+
+export function validKey(found: unknown): string | undefined {
+  return typeof found === 'string' && keyFault(found) === undefined ? found : undefined;
 }
 
 export function isBlank(field: string): boolean {
