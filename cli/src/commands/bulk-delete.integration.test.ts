@@ -135,7 +135,7 @@ test('a bulk delete with an incomplete listing deletes the listed keys and exits
   await fill('a');
   proxy.fault = ({ method }) =>
     method === 'GET' ? edit<KeyPage>((page) => ({ ...page, complete: false, missing: [7] })) : undefined;
-  const result = await remove('--all', '--yes', '-o', 'json');
+  const result = await remove('--retry-for', '0s', '--all', '--yes', '-o', 'json');
   expect(result.code).toBe(5);
   expect(jsonOf(result)).toMatchObject({ deleted: 1, complete: false });
   expect(result.stderr).toMatch(/has at least 1 key\.\n.*keys may be missing/);

@@ -10,9 +10,10 @@ import { showLine } from '../output/progress-display.ts';
 import { clientFrom, type GlobalOptions, type QuorumOptions } from '../support/settings.ts';
 import { shellWord } from '../output/shell.ts';
 import { onFirstSignal, warnOnSignal } from '../support/signals.ts';
-import { isInterruption, withRetry } from '../support/with-retry.ts';
+import { isInterruption } from '../support/with-retry.ts';
 import { say, sayError, sayWarning, writeData, writeJson } from '../output/terminal.ts';
 import { mentionOtherKeys } from '../support/other-kind.ts';
+import { PageReader } from '../support/page-reader.ts';
 import { exitFor } from '../support/pages.ts';
 
 /** `circlet delete BUCKET --prefix P` and `--all`. It lists twice, to count and to delete, and holds one page at a time. */
@@ -34,6 +35,7 @@ class BulkDelete {
   readonly #bucket: string;
   readonly #options: BulkDeleteOptions;
   readonly #client: RawClient;
+  readonly #reader: PageReader;
   readonly #interrupt = new AbortController();
   /** The vnodes whose keys the latest listing may lack. */
   readonly #missing = new Set<number>();
@@ -50,6 +52,7 @@ class BulkDelete {
     this.#options = options;
     // One replica may have missed a write, and its key would then survive.
     this.#client = clientFrom({ ...options, r: options.r ?? 'quorum' });
+    this.#reader = new PageReader(this.#client, options.retryFor);
   }
 
   async run(): Promise<ExitCode> {
@@ -85,14 +88,12 @@ class BulkDelete {
   }
 
   async *#pages(values: boolean): AsyncGenerator<KeyPage> {
-    const { prefix, atomic, retryFor } = this.#options;
+    const { prefix, atomic } = this.#options;
     const { signal } = this.#interrupt;
     this.#missing.clear();
     this.#listedToEnd = false;
     const pages = pagesOf((cursor) =>
-      withRetry(() => this.#client.keyPage(this.#bucket, { prefix, cursor, values, atomic }), retryFor, {
-        signal,
-      }),
+      this.#reader.read(this.#bucket, { prefix, cursor, values, atomic }, signal),
     );
     for await (const page of pages) {
       if (signal.aborted) return;

@@ -100,7 +100,7 @@ test.each([
   const file = join(folder, 'b.ndjson');
   writeFileSync(file, 'earlier');
   if (args.length === 0) proxy.next(edit<KeyPage>((page) => ({ ...page, complete: false, missing: [3] })));
-  const result = await run('--file', file, ...args);
+  const result = await run('--file', file, '--retry-for', '0s', ...args);
   expect(result.code).toEqual(code);
   expect(result.stderr).toContain(message);
   expect(readFileSync(file, 'utf8')).toBe('earlier');

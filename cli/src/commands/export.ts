@@ -20,6 +20,7 @@ import {
 import { isGrantedLock, leftOutLocks } from '../support/locks.ts';
 import { checkedBucket } from '../support/name-checks.ts';
 import { withRetry } from '../support/with-retry.ts';
+import { PageReader } from '../support/page-reader.ts';
 import { addPagesOptions, eachPage, exitFor, type PagesOptions } from '../support/pages.ts';
 
 type KeyedObject = Pick<KeyPage['objects'][number], 'key' | 'siblings' | 'omitted' | 'revision'>;
@@ -74,10 +75,11 @@ export function addExport(program: Command): void {
     if (options.asOfBackup === true && options.fromBackup === undefined)
       throw usageFailure('--as-of-backup needs --from-backup.');
     if (bucket !== undefined) checkedBucket(bucket);
+    using scratch = new DisposableStack();
     const source =
       options.fromBackup === undefined
         ? clusterSource(options)
-        : await backupSource(options.fromBackup, bucket, options);
+        : await backupSource(options.fromBackup, bucket, options, scratch);
     const catalog =
       bucket === undefined ? await source.catalog() : { withData: [bucket], withProperties: [] };
     process.exitCode = await exportAll(source, catalog, options);
@@ -86,11 +88,12 @@ export function addExport(program: Command): void {
 
 function clusterSource(options: Options): Source {
   const client = clientFrom({ ...options, r: options.r ?? 'quorum' });
+  const reader = new PageReader(client, options.retryFor);
   return {
     catalog: () => catalogOf(client, options.retryFor),
     async keys(bucket, isAtomic, write) {
-      if (isAtomic) return await eachAtomicPage(client, bucket, options, ({ objects }) => write(objects));
-      return await eachPage(client, bucket, options, true, async ({ objects }) => {
+      if (isAtomic) return await eachAtomicPage(reader, bucket, options, ({ objects }) => write(objects));
+      return await eachPage(reader, bucket, options, true, async ({ objects }) => {
         const read = await Promise.all(
           objects.map((object) => withAllSiblings(client, bucket, object, options)),
         );
@@ -105,9 +108,10 @@ async function backupSource(
   location: string,
   only: string | undefined,
   { prefix = '', asOfBackup = false }: Options,
+  scratch: DisposableStack,
 ): Promise<Source> {
   const { openBuckets } = await import('../backups/offline/bucket.ts');
-  const backup = await openBuckets(location, only, prefix, asOfBackup);
+  const backup = await openBuckets(location, only, prefix, asOfBackup, scratch);
   return {
     catalog: async () => backup.catalog(),
     expired: () => backup.expired(),
@@ -237,7 +241,7 @@ const WITHOUT_ATOMIC = 'To export only the ordinary keys, give --no-atomic.';
 
 /** Like `eachPage`. Unless the user asked for atomic keys, a server without them causes only a warning. */
 async function eachAtomicPage(
-  client: RawClient,
+  reader: PageReader,
   bucket: string,
   options: Options,
   onPage: (page: KeyPage) => Promise<void>,
@@ -245,7 +249,7 @@ async function eachAtomicPage(
   if (!mayHaveAtomicKeys(bucket)) return 0;
   let hasRoutes = false;
   try {
-    return await eachPage(client, bucket, { ...options, atomic: true }, true, async (page) => {
+    return await eachPage(reader, bucket, { ...options, atomic: true }, true, async (page) => {
       hasRoutes = true;
       await onPage(page);
     });

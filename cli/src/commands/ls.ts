@@ -5,6 +5,7 @@ import { Failure, usageFailure } from '../output/failure.ts';
 import { plural, printable } from '../output/human.ts';
 import { mentionOtherKeys } from '../support/other-kind.ts';
 import { addAtomicOption } from '../support/atomic-option.ts';
+import { PageReader } from '../support/page-reader.ts';
 import { clientFrom, wholeNumber } from '../support/settings.ts';
 import { sayError, stdoutIsClosed, stdoutIsTerminal, writeData, writeJson } from '../output/terminal.ts';
 import { checkedBucket } from '../support/name-checks.ts';
@@ -53,7 +54,8 @@ async function listAsJson(client: RawClient, bucket: string, options: Options): 
   const keys: string[] = [];
   const prefixes: string[] = [];
   let degraded: true | undefined;
-  const missing = await eachPage(client, bucket, options, false, async (page) => {
+  const reader = new PageReader(client, options.retryFor);
+  const missing = await eachPage(reader, bucket, options, false, async (page) => {
     degraded ??= page.degraded;
     keys.push(...page.keys);
     prefixes.push(...page.prefixes);
@@ -81,7 +83,8 @@ async function list(client: RawClient, bucket: string, options: Options): Promis
   const end = options.null ? '\0' : '\n';
   let printed = 0;
   let leftOut = 0;
-  const missing = await eachPage(client, bucket, options, false, async (page) => {
+  const reader = new PageReader(client, options.retryFor);
+  const missing = await eachPage(reader, bucket, options, false, async (page) => {
     const keys = keysAndFolders(page, options);
     const texts = stdoutIsTerminal() ? keys.map(printable) : keys;
     const fitting = options.null ? texts : texts.filter((text) => !LINE_BREAK.test(text));

@@ -1,7 +1,8 @@
 import { randomBytes } from 'node:crypto';
-import { constants, rmSync, type Stats, writeFileSync } from 'node:fs';
+import { constants, type Stats, writeFileSync } from 'node:fs';
 import { access, type FileHandle, lstat, open, readlink, realpath, rename } from 'node:fs/promises';
 import { basename, dirname, isAbsolute, join, sep } from 'node:path';
+import { removedAtEnd } from '../support/temporary.ts';
 import { fileFailure } from './failure.ts';
 import { writeData } from './terminal.ts';
 
@@ -103,17 +104,7 @@ async function openReplacement(target: string, earlier: Stats | undefined): Prom
 /** Synchronous, so that no signal handler runs between creating the file and arranging its removal. */
 function createTemporary(path: string, mode: number): Disposable {
   writeFileSync(path, '', { flag: 'wx', mode });
-  const remove = (): void => {
-    process.off('exit', remove).off('SIGHUP', hangUp);
-    rmSync(path, { force: true });
-  };
-  // SIGINT and SIGTERM end in process.exit. A closed terminal would end the process without an exit event.
-  const hangUp = (): void => {
-    remove();
-    process.kill(process.pid, 'SIGHUP');
-  };
-  process.on('exit', remove).on('SIGHUP', hangUp);
-  return { [Symbol.dispose]: remove };
+  return removedAtEnd(path);
 }
 
 /**

@@ -1,4 +1,4 @@
-import type { KeyPage, KeyPageOptions, RawClient } from '@circlet/client/index.ts';
+import type { KeyPage, KeyPageOptions } from '@circlet/client/index.ts';
 import { pagesOf } from '@circlet/client/list-keys.ts';
 import { type Command, Option } from 'commander';
 import { EXIT, type ExitCode } from '../output/exit-codes.ts';
@@ -7,7 +7,7 @@ import { plural } from '../output/human.ts';
 import type { AtomicOption } from './atomic-option.ts';
 import { addRetryOption, type GlobalOptions, type QuorumOptions } from './settings.ts';
 import { sayWarning, stdoutIsClosed } from '../output/terminal.ts';
-import { withRetry } from './with-retry.ts';
+import type { PageReader } from './page-reader.ts';
 
 /** The options of `ls` and `export`, which both page through a bucket. */
 export interface PagesOptions extends GlobalOptions, Pick<QuorumOptions, 'r'>, AtomicOption {
@@ -32,22 +32,16 @@ export function addPagesOptions(command: Command): void {
  * missing.
  */
 export async function eachPage(
-  client: RawClient,
+  reader: PageReader,
   bucket: string,
-  { prefix, start, end, reverse, delimiter, limit: total, retryFor, atomic }: PagesOptions & RangeOptions,
+  { prefix, start, end, reverse, delimiter, limit: total, atomic }: PagesOptions & RangeOptions,
   values: boolean,
   onPage: (page: KeyPage) => Promise<void>,
 ): Promise<number> {
   const action = `list the ${atomic === true ? 'atomic ' : ''}keys of ${bucket}`;
   const query = { prefix, start, end, reverse, delimiter, values, atomic };
   const pages = pagesOf(
-    (cursor, limit) =>
-      explaining(
-        action,
-        withRetry(() => client.keyPage(bucket, { ...query, cursor, limit }), retryFor, {
-          isUnderWay: cursor !== undefined,
-        }),
-      ),
+    (cursor, limit) => explaining(action, reader.read(bucket, { ...query, cursor, limit })),
     total,
   );
   const missing = new Set<number>();

@@ -1,3 +1,4 @@
+import { readdirSync } from 'node:fs';
 import { join } from 'node:path';
 import { deadUrl } from '@circlet/cluster/testing/fault-proxy.ts';
 import { RELEASE } from '@circlet/shared/testing/releases.ts';
@@ -26,6 +27,12 @@ test('export --from-backup names TMPDIR if that fills up', async () => {
     code: 1,
     stderr: expect.stringMatching(/disk is full.*Set TMPDIR/),
   });
+});
+
+test('export --from-backup removes its temporary store', async () => {
+  const folder = temporaryFolder();
+  expect((await exportIn(folder)).code).toBe(0);
+  expect(readdirSync(folder)).toEqual([]);
 });
 
 test('export --as-of-backup needs a backup', async () => {

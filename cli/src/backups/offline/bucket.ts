@@ -1,4 +1,4 @@
-import { mkdtempSync, rmSync } from 'node:fs';
+import { mkdtempSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { LAST_WRITE_WINS } from '@circlet/api/codes.ts';
@@ -37,6 +37,7 @@ import { EXIT } from '../../output/exit-codes.ts';
 import { Failure, fileFailure } from '../../output/failure.ts';
 import { sayWarning } from '../../output/terminal.ts';
 import type { Catalog } from '../../support/catalog.ts';
+import { removedAtEnd } from '../../support/temporary.ts';
 import { backupAt, withProgress } from './inspect.ts';
 
 type KeyedObject = Pick<KeyPage['objects'][number], 'key' | 'siblings' | 'omitted' | 'revision'>;
@@ -52,13 +53,15 @@ export interface BackedUpBuckets {
 
 /**
  * Reads a backup through, and merges the replicas of the wanted keys in a temporary store. So memory is bounded, and a
- * damaged backup is refused before any key is returned. Without `only`, all buckets are wanted.
+ * damaged backup is refused before any key is returned. Without `only`, all buckets are wanted. Disposing of
+ * `scratch` removes the store.
  */
 export async function openBuckets(
   location: string,
   only: string | undefined,
   prefix: string,
   isAsOfBackup: boolean,
+  scratch: DisposableStack,
 ): Promise<BackedUpBuckets> {
   const { kind, parts } = await backupAt(location);
   if (kind === 'node')
@@ -71,12 +74,12 @@ export async function openBuckets(
   const includes = ({ key }: Locator): boolean =>
     wanted?.some((start) => Buffer.compare(key.subarray(0, start.length), start) === 0) ?? true;
 
-  const store = await mergedStore(parts, includes);
+  const store = await mergedStore(parts, includes, scratch);
   const generation = Buffer.from(parts[0]?.manifest.partOf?.generation ?? '', 'hex').toString('latin1');
   const primaries =
     only === undefined
       ? store
-      : await storeOfPrimaries(parts, store, keysFrom(store, startOf(only, true)), generation);
+      : await storeOfPrimaries(parts, store, keysFrom(store, startOf(only, true)), generation, scratch);
   const registry = registryIn(store);
   const begunMs = Math.min(...parts.map(({ manifest }) => Date.parse(manifest.begun)));
   let expired = 0;
@@ -107,17 +110,22 @@ export async function openBuckets(
   };
 }
 
-async function mergedStore(parts: readonly NodeBackup[], includes: (at: Locator) => boolean): Promise<Store> {
+async function mergedStore(
+  parts: readonly NodeBackup[],
+  includes: (at: Locator) => boolean,
+  scratch: DisposableStack,
+): Promise<Store> {
   const folder = scratchFolder();
-  // The store lasts as long as the command, however that ends.
-  process.once('exit', () => rmSync(folder, { recursive: true, force: true }));
+  scratch.use(removedAtEnd(folder));
   // Nothing compares this store's digests, so it needs no secret.
   const clusterKey = sipKey(new Uint8Array(16));
-  return await withProgress(parts, (progress) =>
+  const store = await withProgress(parts, (progress) =>
     filledStore(join(folder, 'store'), { parts, clusterKey, includes, progress }).catch((error: unknown) => {
       throw isScratchFault(error) ? scratchFailure(error) : error;
     }),
   );
+  scratch.defer(() => store.close());
+  return store;
 }
 
 /** Returns a store with the primaries of these keys' intents. If the first pass has left one out, it reads the backup again. */
@@ -126,6 +134,7 @@ async function storeOfPrimaries(
   store: Store,
   keys: Iterable<Locator>,
   generation: string,
+  scratch: DisposableStack,
 ): Promise<Store> {
   if (parts.every(({ manifest }) => manifest.format === FORMAT)) return store;
   const primaries = new Set<string>();
@@ -136,7 +145,7 @@ async function storeOfPrimaries(
     primaries.add(latin1(intent.primary));
     isAnyLeftOut ||= store.get('rows', locate(intent.primary)).kind === 'absent';
   }
-  return isAnyLeftOut ? await mergedStore(parts, ({ key }) => primaries.has(latin1(key))) : store;
+  return isAnyLeftOut ? await mergedStore(parts, ({ key }) => primaries.has(latin1(key)), scratch) : store;
 }
 
 /** Returns the value that a restored cluster would have once it has settled the key's intent (rule 51). */
