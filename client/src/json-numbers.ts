@@ -48,9 +48,7 @@ export function spellerOf({ own, all, origins }: Sources): Speller {
       const inPlace = home?.at(number, origin ? placeOf(path.slice(-1), origin.place) : placeOf(path));
       if (isId(number)) {
         // If a list has more of an id than before, one of them may be another id from elsewhere.
-        const stays = inPlace !== undefined && !isUsedUp(inPlace);
-        const movesInOwnValue = !inPlace && home === own && Boolean(own?.anywhere(number).length);
-        const sources = home && (stays || movesInOwnValue) ? [home] : all;
+        const sources = home && inPlace && !isUsedUp(inPlace) ? [home] : all;
         return choose(
           number,
           sources.flatMap((source) => source.anywhere(number)),

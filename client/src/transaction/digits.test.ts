@@ -70,17 +70,22 @@ it.each<[string, Record<string, string>, (read: Read) => unknown]>([
   expect(() => written(stored, change)).toThrow('digits that JavaScript cannot keep');
 });
 
+it("another key's id is not taken for the value's own, which rounds alike", () => {
+  const stored = { a: `{"id":${ID}}`, b: `{"id":${NEXT}}` };
+  expect(() => written(stored, ({ a, b }) => ({ ...a, ref: b?.['id'] }))).toThrow(
+    'digits that JavaScript cannot keep',
+  );
+});
+
 it('a value that takes nothing from the other keys that were read is stored as an update stores it', () => {
-  const record = (id: string) => {
-    const number = fc.constantFrom('0', '0.0', '1', '1.0', '1e0', id);
-    return fc.tuple(number, number).map(([x, y]) => `{"x":${x},"y":${y}}`);
-  };
+  const number = fc.constantFrom('0', '0.0', '1', '1.0', '1e0', ID);
+  const record = fc.tuple(number, number).map(([x, y]) => `{"x":${x},"y":${y}}`);
   // A string stands for that field of the key's own value.
   const fields = fc.dictionary(
     fc.constantFrom('x', 'y', 'z'),
     fc.constantFrom<string | number>(0, 1, 'x', 'y'),
   );
-  const property = fc.property(record(ID), record(NEXT), fields, fc.boolean(), (a, b, given, isNested) => {
+  const property = fc.property(record, record, fields, fc.boolean(), (a, b, given, isNested) => {
     const own = JSON.parse(a);
     const changes = Object.entries(given).map(([name, from]) => [name, own[from] ?? from]);
     const changed = { ...own, ...Object.fromEntries(changes) };
