@@ -104,5 +104,10 @@ export const EXCEPTIONS: Readonly<Record<string, readonly Exception[]>> = {
       runs: ['clients'],
       why: 'Its model expects a refusal of steps with two TTLs, which work as separate calls.',
     },
+    {
+      title: 'names the line of invalid YAML, and changes no file',
+      runs: ['clients'],
+      why: 'It expects a refusal of a repeated key, which kustomize builds.',
+    },
   ],
 };
