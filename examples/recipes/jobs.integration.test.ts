@@ -97,7 +97,7 @@ async function afterLostLease() {
   await jobs.create('a', { dueAt: 0, tries: 1, body: 1 });
   const ended = start({ run: first.run, concurrency: 1 });
   await expect.poll(() => runs, PATIENTLY).toHaveLength(1);
-  await jobs.update('a', (claimed) => ({ ...job(1), ...claimed, dueAt: 0 }));
+  await jobs.update('a', (claimed) => ({ ...job(1), ...claimed, dueAt: 0, workerDueAt: 0 }));
   void start({ run: second.run });
   await expect.poll(() => runs, PATIENTLY).toHaveLength(2);
   stop.abort();
@@ -124,6 +124,11 @@ it('a run that has lost its lease and fails leaves the lease of the next run', a
 it.each([
   ['a new job with the same id and body', 'succeed', () => job(1)],
   ['a new job with the same id and body', 'fail', () => job(1)],
+  [
+    'a job that was rescheduled',
+    'succeed',
+    (claimed = job(1)) => ({ ...claimed, dueAt: claimed.dueAt + 60_000 }),
+  ],
   ['a job whose body was changed', 'succeed', (claimed = job(1)) => ({ ...claimed, body: 2 })],
 ] as const)('%s stays when earlier runs %s', async (_what, outcome, change) => {
   const { jobs, runs, errors, stop, start } = setUp();

@@ -9,6 +9,8 @@ export interface Job<Body> {
   readonly body: Body;
   /** The ETag before the first claim. It tells this job from a new one with the same id. */
   readonly origin?: string;
+  /** The `dueAt` that a worker has set. If the two differ, the job was rescheduled, and counts as a new one. */
+  readonly workerDueAt?: number;
 }
 
 type Known<Body> = Pick<Entry<Job<Body>>, 'etag' | 'value'>;
@@ -21,6 +23,8 @@ function isJob(value: Partial<Job<unknown>> | null): boolean {
   return typeof value?.dueAt === 'number' && typeof value.tries === 'number';
 }
 
+const originOf = (it: Job<unknown>) => (it.dueAt === it.workerDueAt ? it.origin : undefined);
+const dueAfter = (ms: number, dueAt = Date.now() + ms) => ({ dueAt, workerDueAt: dueAt });
 const logError = (error: unknown): void => void process.stderr.write(`${inspect(error)}\n`);
 
 /** The writes of one run. They reach its job even after another claim, but never a new job with the same id. */
@@ -31,7 +35,7 @@ function claimOf<Body>(jobs: AtomicBucket<Job<Body>>, id: string, claimed: Known
   async function readAgain(before: Job<Body>): Promise<Known<Body> | undefined> {
     const now = await jobs.getEntry(id);
     const isSame =
-      now && isJob(now.value) && isDeepStrictEqual([now.value.origin, now.value.body], [origin, body]);
+      now && isJob(now.value) && isDeepStrictEqual([originOf(now.value), now.value.body], [origin, body]);
     const isLost = isSame ? now.value.tries !== tries : before.dueAt <= Date.now();
     if (isLost && before.tries === tries) onError(new Error('A job lost its lease, so it may run twice.'));
     return isSame ? now : undefined;
@@ -40,7 +44,7 @@ function claimOf<Body>(jobs: AtomicBucket<Job<Body>>, id: string, claimed: Known
   return {
     async dueIn(ms: number): Promise<void> {
       while (known) {
-        const value = { ...known.value, dueAt: Date.now() + ms };
+        const value = { ...known.value, ...dueAfter(ms) };
         if (value.tries !== tries && value.dueAt < known.value.dueAt) return; // Never shorten another's lease.
         const version = await jobs.compareAndSet(id, known, value);
         known = version ? { ...version, value } : await readAgain(known.value);
@@ -64,9 +68,9 @@ export async function work<Body>(
   const ended = new AbortController();
 
   async function runOne(id: string, entry: Entry<Job<Body>>): Promise<void> {
-    const { body, origin = entry.etag } = entry.value;
+    const { body } = entry.value;
     const tries = entry.value.tries + 1;
-    const value = { dueAt: Date.now() + leaseMs, tries, body, origin };
+    const value = { ...dueAfter(leaseMs), tries, body, origin: originOf(entry.value) ?? entry.etag };
     waiting.delete(id); // The watch brings the job's next state.
     const version = await jobs.compareAndSet(id, entry, value).catch(async (error: unknown) => {
       await sleep(retryMs);
