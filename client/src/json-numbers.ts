@@ -49,10 +49,14 @@ export function spellerOf({ own, all, origins }: Sources): Speller {
       if (isId(number)) {
         // If a list has more of an id than before, one of them may be another id from elsewhere.
         const sources = home && inPlace && !isUsedUp(inPlace) ? [home] : all;
-        return choose(
+        const text = choose(
           number,
           sources.flatMap((source) => source.anywhere(number)),
         );
+        // From another key, an integer takes only digits that it lacks, and no spelling such as `1e+16`.
+        const isRespelled =
+          !inPlace && text !== undefined && decimalOf(text) === decimalOf(plainText(number));
+        return isRespelled && !own?.anywhere(number).length ? plainText(number) : text;
       }
       if (inPlace) return choose(number, [...inPlace.texts]);
       // An unrelated 1 must not become `1.0`, which a reader of integers refuses.

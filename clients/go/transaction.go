@@ -88,6 +88,7 @@ func (tx *Transaction) sendCorrected(ctx context.Context, names []keyName, idemp
 	ctx, cancel := bounded(ctx)
 	defer cancel()
 	operations, bucketTTL, assumed := make([]any, len(names)), tx.client.bucketTTLs(ctx), map[keyName]bool{}
+	refuted := map[keyName]bool{}
 	for {
 		for i, at := range names {
 			if operations[i], err = tx.plan.operation(at, bucketTTL, assumed); err != nil {
@@ -104,7 +105,13 @@ func (tx *Transaction) sendCorrected(ctx context.Context, names []keyName, idemp
 		if !isAssumed || !errors.Is(err, ErrPreconditionFailed) {
 			return in, &TransactionError{refused.Bucket, refused.Key, err}
 		}
-		assumed[refused] = !exists
+		assumed[refused], refuted[refused] = !exists, true
+		// The keys after it are probably alike.
+		for _, at := range names[*e.operation:] {
+			if _, ok := assumed[at]; ok && !refuted[at] {
+				assumed[at] = !exists
+			}
+		}
 		// The next key is used only once nothing can commit under the last.
 		if idempotencyKey != "" && in.header.Get("Circlet-Final") == "true" {
 			next := sha256.Sum256([]byte("after " + idempotencyKey))

@@ -74,6 +74,12 @@ export const TRANSACTIONS: typeof SCENARIOS = {
     expect(await keys.getEntry('k')).toMatchObject({ value: 12, ttlSeconds: expect.closeTo(3000, -3) });
   },
 
+  async 'Commit a transaction: steps with two TTLs on many new keys take two requests'(stage) {
+    stage.proxy.next(undefined, undefined, problem(400, 'invalid_parameter'));
+    await stage.call('commit', { steps: ['a', 'b', 'c'].flatMap(twoTtls) });
+    expect(await stored(stage)).toEqual({ a: 2, b: 2, c: 2 });
+  },
+
   async 'Commit a transaction: steps with two TTLs count once under an idempotency key'(stage) {
     const commit = () =>
       stage.call('commit', { steps: ['k', 'a', 'b'].flatMap(twoTtls), idempotencyKey: 'x'.repeat(128) });

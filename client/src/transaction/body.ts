@@ -14,6 +14,7 @@ export class Body {
   readonly #ttls = new Map<string, number | undefined>();
   /** For each unchecked key whose TTL depends on it, whether the body requires a value or none. */
   readonly #assumed = new Map<Operation, boolean>();
+  readonly #refuted = new Set<Operation>();
 
   constructor(operations: readonly Operation[], readTtl: BucketTtl) {
     this.#operations = operations;
@@ -39,7 +40,12 @@ export class Body {
     if (!(error instanceof TransactionError) || error.code !== 'precondition_failed') return false;
     const refused = this.#operations[error.problem?.operation ?? -1];
     if (refused === undefined || !this.#assumed.has(refused)) return false;
-    this.#assumed.set(refused, !this.#assumed.get(refused));
+    const exists = !this.#assumed.get(refused);
+    const keys = [...this.#assumed.keys()];
+    // The keys after it are probably alike.
+    for (const each of keys.slice(keys.indexOf(refused)))
+      if (each === refused || !this.#refuted.has(each)) this.#assumed.set(each, exists);
+    this.#refuted.add(refused);
     return true;
   }
 

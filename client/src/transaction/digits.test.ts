@@ -32,6 +32,7 @@ it.each<[string, Record<string, string>, (read: Read) => unknown, string]>([
     ({ b }) => [{ n: 1, ...b }],
     `[{"n":1,${ORDER.slice(1).replace('1.0', '1')}]`,
   ],
+  ['an unrelated large integer', { b: '{"big":1e+16}' }, () => ({ n: 1e16 }), '{"n":10000000000000000}'],
   ['a bare id', { b: ORDER }, ({ b }) => b?.['id'], ID],
   [
     'a field that is picked',

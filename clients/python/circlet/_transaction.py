@@ -151,6 +151,7 @@ async def commit(http: Http, plan: Plan, end: float, idempotency_key: str | None
     The primary records each refusal under that key, so a repeat takes the same way to the same receipt.
     """
     assumed: dict[Name, bool] = {}
+    refuted: set[Name] = set()
     ttls: dict[str, int | None] = {}
 
     async def bucket_ttl(bucket: str) -> int | None:
@@ -168,7 +169,11 @@ async def commit(http: Http, plan: Plan, end: float, idempotency_key: str | None
             refused = (error.bucket or "", error.key or "")
             if error.code != "precondition_failed" or refused not in assumed:
                 raise
-        assumed[refused] = not assumed[refused]
+        # The keys after it are probably alike.
+        names = [name for name in operations if name in assumed]
+        later = set(names[names.index(refused) :]) - refuted
+        assumed |= dict.fromkeys(later | {refused}, not assumed[refused])
+        refuted.add(refused)
         # The next key is used only once nothing can commit under the last.
         if idempotency_key and request.received.get("circlet-final") == "true":
             idempotency_key = b64encode(sha256(f"after {idempotency_key}".encode()).digest()).decode()
