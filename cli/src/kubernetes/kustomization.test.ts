@@ -208,3 +208,10 @@ test.each(['', '# namespace: shop', 'namespace: shop/pods', 'namespace: 7'])(
     expect(() => overlayOf(text).namespace).toThrow('names no namespace');
   },
 );
+
+test.each([
+  ['a: 1\n<<: {a: 2}\n', ['line 2, column 1']],
+  ['b: 1\n<<: {a: 2}\na: 1\n', []],
+])('a merge key is reported only if it overrides a key above it: %j', (text, positions) => {
+  expect(new YamlText(text, 'the file').lateMerges).toEqual(positions);
+});

@@ -39,11 +39,16 @@ export class Kustomization {
     const path = join(directory, 'kustomization.yaml');
     const bytes = readBytes(path);
     const yaml = new YamlText(decoded(bytes, path), path);
-    if (yaml.repeatedKeys.length > 0 && !warnedPaths.has(path)) {
+    const warnings = [
+      ...yaml.repeatedKeys.map((at) => `${path} repeats a key at ${at}. Only the last value counts.`),
+      ...yaml.lateMerges.map(
+        (at) =>
+          `${path} has a "<<" at ${at} that overrides a key above it for kustomize, but not for this command. Put it first in its mapping.`,
+      ),
+    ];
+    if (warnings.length > 0 && !warnedPaths.has(path)) {
       warnedPaths.add(path);
-      sayWarning(
-        `${path} repeats a key at ${yaml.repeatedKeys.join(' and at ')}. Only the last value counts.`,
-      );
+      for (const warning of warnings) sayWarning(warning);
     }
     return new Kustomization(path, bytes, yaml);
   }

@@ -4,6 +4,7 @@ import { createInterface } from 'node:readline';
 import { fileFailure, usageFailure } from '../output/failure.ts';
 import { formatBytes } from '../output/human.ts';
 import { sayRaw, stderrIsTerminal } from '../output/terminal.ts';
+import { checkStdinUse } from './stdin.ts';
 
 /** Larger than any cluster's value limit. It keeps an endless pipe from filling memory. */
 const VALUE_BYTES_MAX = 64 * 1024 * 1024;
@@ -26,6 +27,7 @@ export async function argumentOrFile(
 
 /** Reads a value from a file, or from stdin for `-`. */
 export async function readValue(source: string): Promise<Buffer> {
+  checkStdinUse(source, 'data');
   const action = source === '-' ? 'read standard input' : `read ${source}`;
   const chunks: Buffer[] = [];
   let bytes = 0;

@@ -22,6 +22,14 @@ test.each([
   expect(new Set(proxy.seen.map(({ headers }) => headers.authorization))).toEqual(new Set(['Bearer piped']));
 });
 
+test('standard input that gives the token is refused as a value', async () => {
+  const line = `echo piped | "${process.execPath}" "${BIN}" --url ${proxy.url} --token-file /dev/stdin put b k -`;
+  await expect(promisify(execFile)('bash', ['-c', line])).rejects.toMatchObject({
+    code: 2,
+    stderr: expect.stringContaining('both the token and the data'),
+  });
+});
+
 test('an import follows its token file, and keeps the last token while the file is empty', async () => {
   const file = join(temporaryFolder(), 'token');
   writeFileSync(file, 'old');

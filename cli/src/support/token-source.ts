@@ -1,6 +1,7 @@
 import { readFileSync, statSync } from 'node:fs';
 import { Failure, fileFailure, usageFailure } from '../output/failure.ts';
 import { sayWarning } from '../output/terminal.ts';
+import { checkStdinUse } from './stdin.ts';
 
 export type TokenSource = string | (() => string) | undefined;
 
@@ -10,6 +11,7 @@ const pipedTokens = new Map<string, string>();
 /** Returns the `token` for a client, or throws if the file holds none. An empty CIRCLET_TOKEN counts as none. */
 export function tokenFrom({ tokenFile: path }: { readonly tokenFile?: string }): TokenSource {
   if (path === undefined) return process.env['CIRCLET_TOKEN']?.trim() || undefined;
+  checkStdinUse(path, 'token');
   const token = pipedTokens.get(path) ?? tokenIn(path);
   if (statSync(path, { throwIfNoEntry: false })?.isFile()) return following(path, token);
   pipedTokens.set(path, token);

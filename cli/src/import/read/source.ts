@@ -1,5 +1,6 @@
 import { type FileHandle, open } from 'node:fs/promises';
 import { fileFailure } from '../../output/failure.ts';
+import { checkStdinUse } from '../../support/stdin.ts';
 
 /** The bytes of an import: a file, or stdin for `-`. */
 export interface Source {
@@ -14,6 +15,7 @@ export interface Source {
 export const CHUNK_BYTES = 64 * 1024;
 
 export async function openSource(path: string): Promise<Source> {
+  checkStdinUse(path, 'data');
   if (path === '-') {
     return {
       totalBytes: undefined,

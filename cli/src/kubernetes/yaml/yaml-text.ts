@@ -66,6 +66,22 @@ export class YamlText {
     }
   }
 
+  /** Where a merge key (`<<`) has a key that stands above it. Kustomize then takes the merged value, unlike the library. */
+  get lateMerges(): readonly string[] {
+    const positions: string[] = [];
+    visit(this.document ?? null, {
+      Map: (_key, { items }) => {
+        const keys = items.map(({ key }) => (isScalar(key) ? key : undefined));
+        const at = keys.findIndex((key) => key?.source === '<<');
+        const merged = this.resolved(items[at]?.value);
+        const sources = isSeq(merged) ? merged.items : [merged];
+        if (keys.slice(0, at).some((key) => sources.some((each) => this.placeIn(each, key?.source ?? ''))))
+          positions.push(this.positionOf(keys[at]?.range?.[0] ?? 0));
+      },
+    });
+    return positions;
+  }
+
   with(edits: readonly Edit[]): YamlText {
     const intended = structuredClone(this.value);
     for (const edit of edits) change(intended, edit);
