@@ -34,7 +34,14 @@ const THREADS_OF_GET_MANY: Exception = {
   why: 'It counts a request for each atomic key, and `get_many` now sends one batch.',
 };
 
+const ONE_INCOMPLETE_PAGE: Exception = {
+  title: 'an export that is incomplete leaves the earlier file as it was',
+  runs: ['clients'],
+  why: 'It expects an export to fail at one incomplete page, which the command now requests again.',
+};
+
 const OF_V020: readonly Exception[] = [
+  ONE_INCOMPLETE_PAGE,
   BACKUP_ADVICE,
   {
     title: 'the change ["explode","n4"] is a one-line usage error',
@@ -67,6 +74,7 @@ const OF_V020: readonly Exception[] = [
 export const EXCEPTIONS: Readonly<Record<string, readonly Exception[]>> = {
   [RELEASE.v020]: OF_V020,
   [RELEASE.v030]: [
+    ONE_INCOMPLETE_PAGE,
     BACKUP_ADVICE,
     THREADS_OF_GET_MANY,
     {
@@ -81,6 +89,7 @@ export const EXCEPTIONS: Readonly<Record<string, readonly Exception[]>> = {
     },
   ],
   [RELEASE.v040]: [
+    ONE_INCOMPLETE_PAGE,
     THREADS_OF_GET_MANY,
     {
       title: 'Commit a transaction: steps on one key merge',
@@ -109,5 +118,13 @@ export const EXCEPTIONS: Readonly<Record<string, readonly Exception[]>> = {
       runs: ['clients'],
       why: 'It expects a refusal of a repeated key, which kustomize builds.',
     },
+    ONE_INCOMPLETE_PAGE,
+    ...['status finds the flooded coordinator behind a balancer', 'status gives a light load one line'].map(
+      (title) => ({
+        title,
+        runs: ['clients'] as const,
+        why: 'It expects a sentence for people in which the load has no unit.',
+      }),
+    ),
   ],
 };
