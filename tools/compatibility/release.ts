@@ -27,6 +27,9 @@ export class Release {
     const folder = mkdtempSync(join(tmpdir(), 'circlet-release-'));
     atExit(() => rmSync(folder, { recursive: true }));
     this.root = previousReleaseIn(folder, commit);
+    // A test that compiles examples names these by their paths.
+    for (const path of ['node_modules/.bin', 'node_modules/@types'])
+      symlinkSync(join(ROOT, path), join(this.root, path));
     this.#redirect(SERVERS);
   }
 
