@@ -29,6 +29,8 @@ export class Process {
   readonly scheduler: Scheduler;
   /** Extra delay for every commit group and alarm, to simulate CPU starvation. */
   slowMs = 0;
+  /** How long the open commit group has taken. Virtual time stands still in it, but its host must see time pass. */
+  busyMs = 0;
   private readonly time: VirtualTime;
   private readonly rate: number;
   private state: 'running' | 'frozen' | 'dead' = 'running';
@@ -46,7 +48,7 @@ export class Process {
       now: () => {
         const uptimeMs = (time.nowMs - startMs) * this.rate;
         return {
-          monoMs: monoMs + startMs + uptimeMs + this.jumpedMs,
+          monoMs: monoMs + startMs + uptimeMs + this.jumpedMs + this.busyMs,
           wallMs: wallMs + startMs + uptimeMs + this.steppedMs,
         };
       },

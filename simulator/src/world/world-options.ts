@@ -1,8 +1,12 @@
 import type { LogEvent } from '@circlet/shared/host/machine.ts';
 import type { RepairOptions } from '@circlet/storage/core/anti-entropy/anti-entropy.ts';
 import type { Backups } from '@circlet/storage/core/backup/backups.ts';
+import type { StorageEvent } from '@circlet/storage/core/effects.ts';
 import type { Locator, Store, Table } from '@circlet/storage/core/store/store.ts';
 import type { NewDisk } from './disk.ts';
+import type { Filler } from './disks/filler.ts';
+import type { HardwareOptions } from './disks/hardware.ts';
+import type { StoreUse } from './disks/store-use.ts';
 import type { ClockSkew } from './process.ts';
 
 export interface WorldOptions {
@@ -37,6 +41,12 @@ export interface WorldOptions {
   readonly commitMs?: (node: string, entries: number) => number;
   /** The longest time that a request waits for its row to be read from the disk, while others pass it. */
   readonly coldReadMs?: number;
+  /** Gives a node a volume, and prices for its work. By default it has no volume, and its events take no time. */
+  readonly hardware?: (node: string) => HardwareOptions;
+  /** Returns the rows that a node has beside the stored ones, for each boot. */
+  readonly filler?: (node: string) => Filler | undefined;
+  /** An observer of what the storage nodes' events cost. */
+  readonly costs?: CostWatch;
   /** The number of zones, to which members and coordinators are assigned round-robin. Default 1. */
   readonly zones?: number;
   /** Assigns the zones in another way. */
@@ -62,6 +72,13 @@ export interface WorldOptions {
   readonly skew?: (pod: string, random: () => number) => ClockSkew;
   /** Whether to start every pod and run until the coordinators can use all members. Default true. */
   readonly start?: boolean;
+}
+
+export interface CostWatch {
+  /** `coldReads` is the number of reads from the volume that blocked the thread. */
+  handled(pod: string, event: StorageEvent, use: StoreUse, coldReads: number): void;
+  /** Reports how long a commit group takes on the node's hardware. */
+  committed?(pod: string, ms: number): void;
 }
 
 export interface WorldWatch {

@@ -4,6 +4,7 @@ import {
   type ScanLimits,
   type Locator,
   type Lookup,
+  RING_END,
   type ScanResult,
   type SpaceUse,
   type Store,
@@ -12,6 +13,8 @@ import {
 } from '@circlet/storage/core/store/store.ts';
 import { assert } from '@circlet/shared/assert.ts';
 import { equalBytes, latin1 } from '@circlet/shared/codec/bytes.ts';
+import type { Filler } from './filler.ts';
+import type { StoreUse } from './store-use.ts';
 
 /** An observer of the changes in each commit, called once they are durable. */
 export interface StoreWatch {
@@ -57,6 +60,8 @@ export class FaultyStore implements Store {
    * not have survived.
    */
   isTorn = false;
+  /** Set while the node handles an event. Checks and tests read between events, for free and without the filler. */
+  event: { readonly use: StoreUse; readonly filler: Filler | undefined } | undefined;
   private readonly engine: Store;
   private readonly watch: StoreWatch | undefined;
   /** Entries that fail their checksum, even after the store is reopened. */
@@ -111,6 +116,9 @@ export class FaultyStore implements Store {
 
   get(table: Table, at: Locator): Lookup {
     this.hasReadUnsynced ||= this.unsynced?.writes.some((write) => write.at.prefix === at.prefix) === true;
+    this.event?.use.gets.push({ table, at });
+    const value = this.fillerOf(table)?.valueAt(at);
+    if (value !== undefined) return { kind: 'found', value };
     const lookup = this.engine.get(table, at);
     // WAL truncation may have removed the entry, and then there is nothing left to be corrupt.
     return lookup.kind === 'found' && this.isCorrupt(table, at) ? CORRUPT : lookup;
@@ -122,29 +130,34 @@ export class FaultyStore implements Store {
 
   put(table: Table, at: Locator, value: Uint8Array): void {
     this.writes.push({ table, at, value: value.slice() });
+    this.event?.use.writes.push({ table, at });
     this.engine.put(table, at, value);
   }
 
   delete(table: Table, at: Locator): void {
     this.writes.push({ table, at, value: undefined });
+    this.event?.use.writes.push({ table, at });
     this.engine.delete(table, at);
   }
 
-  scan(table: Table, after: Locator | undefined, limit: number, end?: number): readonly Entry[] {
-    return this.markCorrupt(table, this.engine.scan(table, after, limit, end));
+  scan(table: Table, after: Locator | undefined, limit: number, end = RING_END): readonly Entry[] {
+    return this.scanWithin(table, after, { entries: limit, bytes: Number.POSITIVE_INFINITY, end }).entries;
   }
 
   scanWithin(table: Table, after: Locator | undefined, limits: ScanLimits): ScanResult {
-    const { entries, isAll } = this.engine.scanWithin(table, after, limits);
+    const { entries, isAll } =
+      this.fillerOf(table)?.scanWithin(this.engine, after, limits) ??
+      this.engine.scanWithin(table, after, limits);
+    this.event?.use.scans.push({ table, after, limits, entries });
     return { entries: this.markCorrupt(table, entries), isAll };
   }
 
   scanKeys(from: Uint8Array, end: Uint8Array, limit: number, reverse = false): readonly Locator[] {
-    return this.engine.scanKeys(from, end, limit, reverse);
+    return this.countKeys(this.engine.scanKeys(from, end, limit, reverse));
   }
 
   isIndexed(at: Locator): boolean {
-    return this.engine.isIndexed(at);
+    return this.fillerOf('rows')?.valueAt(at) !== undefined || this.engine.isIndexed(at);
   }
 
   reindex(at: Locator): void {
@@ -156,11 +169,11 @@ export class FaultyStore implements Store {
   }
 
   indexedIntents(): readonly Uint8Array[] {
-    return this.engine.indexedIntents();
+    return this.countKeys(this.engine.indexedIntents());
   }
 
   count(table: Table): number {
-    return this.engine.count(table);
+    return this.engine.count(table) + (this.fillerOf(table)?.rows ?? 0);
   }
 
   bytes(): number {
@@ -270,6 +283,15 @@ export class FaultyStore implements Store {
     if (this.engine.get(table, at).kind !== 'found') return false;
     this.corrupted.add(entryId(table, at));
     return true;
+  }
+
+  private fillerOf(table: Table): Filler | undefined {
+    return table === 'rows' ? this.event?.filler : undefined;
+  }
+
+  private countKeys<Key>(keys: readonly Key[]): readonly Key[] {
+    if (this.event !== undefined) this.event.use.indexKeys += keys.length;
+    return keys;
   }
 
   /** Reports the transaction, which has become durable together with any commit before it. */

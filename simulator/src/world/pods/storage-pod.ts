@@ -1,22 +1,29 @@
 import { equalBytes } from '@circlet/shared/codec/bytes.ts';
 import { Host } from '@circlet/shared/host/host.ts';
+import type { Machine } from '@circlet/shared/host/machine.ts';
 import type { PendingSync, Transaction } from '@circlet/shared/host/ports.ts';
 import { fullHash } from '@circlet/shared/merkle/hash.ts';
 import { wholeVnode } from '@circlet/shared/merkle/range.ts';
+import { isListRequest } from '@circlet/shared/protocol/coordinator-node/listing.ts';
+import { isReplicaRequest } from '@circlet/shared/protocol/message.ts';
+import { positionOf, prefixOf } from '@circlet/shared/ring/position.ts';
 import { decodeTopology, type Topology } from '@circlet/shared/ring/topology.ts';
-import type { StorageEvent, StorageTimer } from '@circlet/storage/core/effects.ts';
+import type { StorageEffect, StorageEvent, StorageTimer } from '@circlet/storage/core/effects.ts';
 import { StorageNode } from '@circlet/storage/core/node.ts';
 import { Overtaking } from '@circlet/storage/core/replica/overtaking.ts';
+import type { Locator } from '@circlet/storage/core/store/store.ts';
 import { isCorruption, isDiskFull, isFatalStoreError } from '@circlet/storage/sqlite/errors.ts';
 import type { Disk } from '../disk.ts';
 import { FaultyStore } from '../disks/faulty-store.ts';
+import { Hardware } from '../disks/hardware.ts';
+import { StoreUse } from '../disks/store-use.ts';
 import type { Process } from '../process.ts';
+import { coldReads } from './cold-reads.ts';
 import { Crash, identityOf, Pod } from './pod.ts';
 import { CLUSTER, type PodEnv } from './pod-env.ts';
 
 /** How often a pod with a full disk checks for free space, as the production pod does. */
 const FULL_RETRY_MS = 5_000;
-import { coldReads } from './cold-reads.ts';
 
 /** A simulated storage node. Its disk outlives its processes and can be replaced between boots. */
 export class StoragePod extends Pod {
@@ -27,6 +34,7 @@ export class StoragePod extends Pod {
   node: StorageNode | undefined;
   /** Whether a crash during a sync loses the commit. By default every other one does. */
   losesUnsynced: boolean | undefined;
+  private hardware: Hardware | undefined;
   private decoded: { readonly bytes: Uint8Array; readonly topology: Topology } | undefined;
 
   constructor(around: PodEnv, id: string, name: string, disk: Disk) {
@@ -99,6 +107,7 @@ export class StoragePod extends Pod {
     const identity = identityOf('storage', name, random);
     const { coldReadMs } = options;
     const backups = options.backups?.(name, store);
+    this.hardware = options.hardware && new Hardware(options.hardware(name));
     const build = (boot: string) => {
       this.node = new StorageNode({
         name,
@@ -113,13 +122,14 @@ export class StoragePod extends Pod {
         joins: options.joins?.(name) ?? { zone: 'default', weight: 1 },
         repair: options.repair,
         backups,
+        ...(this.hardware && { volume: this.hardware.volume }),
         receiptMs: options.receiptMs,
         journalKeysMax: options.journalKeysMax,
         scanKeysMax: options.scanKeysMax,
         syncMs: () => this.host?.syncMs ?? 0,
         version: '0.0.0',
       });
-      return this.node;
+      return this.metered(this.node, process);
     };
     return new Host<StorageEvent, StorageTimer, never>({
       ...this.hostOptions(process, identity),
@@ -139,6 +149,38 @@ export class StoragePod extends Pod {
         this.crash();
       },
     });
+  }
+
+  /** Wraps the node, to record and charge what each of its events does with the store. */
+  private metered(node: StorageNode, process: Process): Machine<StorageEvent, StorageEffect> {
+    const { store, hardware } = this;
+    const { options } = this.env;
+    const filler = options.filler?.(this.name);
+    return {
+      get mutations() {
+        return node.mutations;
+      },
+      handle: (event, now) => {
+        const use = new StoreUse();
+        store.event = { use, filler };
+        try {
+          return node.handle(event, now);
+        } finally {
+          store.event = undefined;
+          const blockingReads = hardware?.charge(use, prefetchedFor(event)) ?? 0;
+          process.busyMs = hardware?.spentMs ?? 0;
+          options.costs?.handled(this.id, event, use, blockingReads);
+        }
+      },
+    };
+  }
+
+  /** Returns how long the commit group takes on the node's hardware. */
+  private endGroup(process: Process): number {
+    const ms = this.hardware?.endGroup(this.env.time.nowMs) ?? 0;
+    process.busyMs = 0;
+    this.env.options.costs?.committed?.(this.id, ms);
+    return ms;
   }
 
   /** Closes the store. The exit that follows reopens it for inspection. */
@@ -166,6 +208,7 @@ export class StoragePod extends Pod {
       commit: (_events, mayDefer) => {
         const { crashPoint, store, disk } = this;
         const { syncMs, commitMs } = this.env.options;
+        const workMs = this.endGroup(process);
         let sync: PendingSync | undefined;
         if (crashPoint === 'beforeCommit') this.die();
         if (crashPoint === 'inCommit') {
@@ -176,7 +219,7 @@ export class StoragePod extends Pod {
         } else if (mayDefer && syncMs !== undefined && disk.commitUnsynced !== undefined) {
           sync = this.commitSlowly(process, syncMs);
         } else {
-          const blockedMs = commitMs?.(this.name, store.uncommittedEntries) ?? 0;
+          const blockedMs = workMs + (commitMs?.(this.name, store.uncommittedEntries) ?? 0);
           store.commit();
           if (mayDefer && blockedMs > 0) sync = this.block(process, blockedMs);
         }
@@ -184,7 +227,10 @@ export class StoragePod extends Pod {
         if (crashPoint !== undefined && !isDeferred) this.die();
         return sync;
       },
-      rollback: () => this.store.rollback(),
+      rollback: () => {
+        this.endGroup(process);
+        this.store.rollback();
+      },
     };
   }
 
@@ -235,4 +281,12 @@ export class StoragePod extends Pod {
       });
     time.after(FULL_RETRY_MS, probe);
   }
+}
+
+/** Returns the row that the production pod loads on another thread before it handles the event. */
+function prefetchedFor(event: StorageEvent): Locator | undefined {
+  if (event.kind !== 'message' || !isReplicaRequest(event.message) || isListRequest(event.message))
+    return undefined;
+  const { key } = event.message;
+  return { prefix: prefixOf(positionOf(key)), key };
 }

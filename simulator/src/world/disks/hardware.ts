@@ -1,0 +1,104 @@
+import type { Volume } from '@circlet/storage/core/background/budget.ts';
+import { type Locator, RING_END } from '@circlet/storage/core/store/store.ts';
+import type { StoreUse } from './store-use.ts';
+
+export interface HardwareOptions {
+  readonly iops: number;
+  /** How long the sync of a commit blocks the thread. */
+  readonly syncMs: number;
+  /** How long a read takes that misses the cache. 0 means that the store fits in memory. */
+  readonly readMs: number;
+  /** The speed of the thread. At 1, the prices follow docs/performance.md. */
+  readonly core: number;
+  /** The number of keys that the ring stands for. It decides which rows share a page, and the size of the cache. */
+  readonly keys: number;
+}
+
+const CPU_MS = {
+  request: 0.1,
+  event: 0.02,
+  get: 0.015,
+  write: 0.08,
+  scan: 0.03,
+  scanned: 0.012,
+  commit: 0.2,
+};
+const ROWS_PER_PAGE = 8;
+const HINT_PAGES = 1_024;
+const CACHED_SHARE = 1 / 20;
+const CACHED_PAGES_MAX = 20_000;
+/** A changed page is written once, and has a share in the syncs of a checkpoint. */
+const WRITES_PER_PAGE = 1.125;
+/** A volume that has been idle lets the operations of this much time pass at once. */
+const BURST_MS = 50;
+
+/** The thread, cache and volume of one boot. It turns what a commit group does with its store into time. */
+export class Hardware {
+  readonly volume: Volume;
+  /** How long the open commit group has taken so far. */
+  spentMs = 0;
+  private readonly options: HardwareOptions;
+  private readonly pages: number;
+  private reads = 0;
+  private writes = 0;
+  private chargedOperations = 0;
+  /** When the volume will have finished the charged operations. */
+  private idleAtMs = 0;
+  private readonly dirty = new Set<number>();
+  private cache = { newer: new Set<number>(), older: new Set<number>() };
+
+  constructor(options: HardwareOptions) {
+    this.options = options;
+    this.pages = Math.ceil((options.keys + 1) / ROWS_PER_PAGE);
+    this.volume = { iops: options.iops, reads: () => this.reads, writes: () => this.writes };
+  }
+
+  /**
+   * Charges one event, and returns how many reads blocked the thread. The row of a request is `prefetched`, so it
+   * takes only an operation of the volume.
+   */
+  charge({ gets, scans, writes }: StoreUse, prefetched: Locator | undefined): number {
+    let cpuMs = prefetched === undefined ? CPU_MS.event : CPU_MS.request;
+    cpuMs += gets.length * CPU_MS.get + writes.length * CPU_MS.write;
+    if (prefetched !== undefined) this.load(prefetched);
+    const readsBefore = this.reads;
+    for (const { table, at } of gets) if (table === 'rows') this.load(at);
+    for (const { table, entries } of scans) {
+      cpuMs += CPU_MS.scan + entries.length * CPU_MS.scanned;
+      if (table === 'rows') for (const { at } of entries) this.load(at);
+    }
+    for (const { table, at } of writes)
+      this.dirty.add(table === 'rows' ? pageOf(at, this.pages) : -1 - pageOf(at, HINT_PAGES));
+    const coldReads = this.reads - readsBefore;
+    this.spentMs += cpuMs / this.options.core + coldReads * this.options.readMs;
+    return coldReads;
+  }
+
+  /** Ends the commit group that began at `nowMs`, and returns how long it takes. */
+  endGroup(nowMs: number): number {
+    const { iops, core, syncMs } = this.options;
+    let threadMs = this.spentMs;
+    if (this.dirty.size > 0) {
+      this.writes += 1 + WRITES_PER_PAGE * this.dirty.size;
+      threadMs += CPU_MS.commit / core + syncMs;
+    }
+    const operations = this.reads + this.writes - this.chargedOperations;
+    this.chargedOperations += operations;
+    this.idleAtMs = Math.max(this.idleAtMs, nowMs - BURST_MS) + (1000 * operations) / iops;
+    this.spentMs = 0;
+    this.dirty.clear();
+    return operations === 0 ? threadMs : Math.max(threadMs, this.idleAtMs - nowMs);
+  }
+
+  private load(at: Locator): void {
+    const page = pageOf(at, this.pages);
+    const { newer, older } = this.cache;
+    if (this.options.readMs === 0 || newer.has(page) || older.has(page)) return;
+    this.reads++;
+    newer.add(page);
+    if (2 * newer.size > Math.min(CACHED_PAGES_MAX, this.pages * CACHED_SHARE))
+      this.cache = { newer: new Set(), older: newer };
+  }
+}
+
+const pageOf = ({ prefix }: Locator, pages: number): number => Math.floor((prefix / RING_END) * pages);
