@@ -20,6 +20,8 @@ export interface MemberHealth {
   /** Its state in the topology, such as `refilling`. */
   readonly state: string;
   readonly status: 'alive' | 'suspect' | 'down';
+  /** This node is still sending it writes that it has missed. */
+  readonly isCatchingUp?: true;
 }
 
 /**

@@ -365,6 +365,7 @@ export function kindsOf(any: Ingredients): Kinds {
       ),
       quietest: orAbsent(any.number),
       syncMs: orAbsent(any.number),
+      backlogs: orAbsent(fc.array(fc.record({ name: any.name, rows: any.number }), { maxLength: 3 })),
     }),
     swim: fc.record({
       kind: fc.constant('swim'),
@@ -440,7 +441,11 @@ export function kindsOf(any: Ingredients): Kinds {
     }),
     epochChosen: fc.record({ kind: fc.constant('epochChosen'), instance, document: any.document }),
     replace: fc.record({ kind: fc.constant('replace'), disk: fc.stringMatching(/^[0-9a-f]{32}$/) }),
-    pushRequest: fc.record({ kind: fc.constant('pushRequest'), pushed: any.number }),
+    pushRequest: fc.record({
+      kind: fc.constant('pushRequest'),
+      pushed: any.number,
+      backlog: orAbsent(any.number),
+    }),
     pushGrant: fc.record({ kind: fc.constant('pushGrant'), limit: any.number }),
     refillRequest: fc.record({
       kind: fc.constant('refillRequest'),

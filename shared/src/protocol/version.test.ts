@@ -168,7 +168,7 @@ describe('the wire protocol', () => {
       topologyLayout,
     ];
     expect(sha256(...layouts), WHAT_TO_DO).toBe(
-      '14f7fd3e1332d0b507b6b971ce78c9c4803d7389a7d5a72db65b4ee30ab214ba',
+      '1f9fd503b87556ca6f65b080b8cd2c72c33d12345a9ff619b0a8b9cefacb1a85',
     );
   });
 

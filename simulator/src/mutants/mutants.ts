@@ -1,4 +1,5 @@
 import { BACKUP_MUTANTS } from './backup-mutants.ts';
+import { CATCH_UP_MUTANTS } from './catch-up-mutants.ts';
 import { CUT_MUTANTS } from './cut-mutants.ts';
 import { DEFAULT_MUTANTS } from './default-mutants.ts';
 import { DISK_MUTANTS } from './disk-mutants.ts';
@@ -257,9 +258,9 @@ export const MUTANTS: readonly Mutant[] = [
   {
     name: 'pushes-without-credit',
     breaks: 'flow control: a node pushes rows that the receiver has not granted',
-    file: MERKLE_EXCHANGE,
-    from: 'this.credits.spend(peer, partBytes(entry));',
-    to: 'void entry;',
+    file: 'storage/src/core/anti-entropy/push-credits.ts',
+    from: 'this.link(peer).pushed += partBytes(part);',
+    to: 'void part;',
     killedBy: {
       file: 'storage/src/core/anti-entropy/push-credits.test.ts',
       title: 'a node pushes one window while grants are lost, and the rest when they arrive again',
@@ -1835,6 +1836,7 @@ export const MUTANTS: readonly Mutant[] = [
     killedBy: { file: OLDER_DISKS, title: 'a watcher drops a write that only the rolled-back disk had' },
   },
   ...BACKUP_MUTANTS,
+  ...CATCH_UP_MUTANTS,
   ...CUT_MUTANTS,
   ...DEFAULT_MUTANTS,
   ...DISK_MUTANTS,

@@ -135,6 +135,7 @@ export class Components {
     this.gossip = new Gossip(name, random, (peer) => {
       this.diskMarks.onPeerAlive(cycle, peer);
       this.handoff.offer(cycle, peer);
+      this.antiEntropy.catchUp.onAway(peer);
     });
     this.bootstrap = new Bootstrap(options);
     this.splitBrain = new SplitBrainGuard(name);
@@ -286,6 +287,7 @@ export class Components {
         repairer.onReplaced(at.prefix);
         intents.check(at);
       },
+      requested: (at) => this.antiEntropy.catchUp.onWrite(at),
       suspect: (at, { monoMs }) => repairer.onCorruptRow(at.prefix, monoMs),
     };
   }

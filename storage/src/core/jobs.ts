@@ -87,6 +87,7 @@ export const JOBS: Readonly<Record<JobName, Job>> = {
     run: (node, cycle, size) => node.buildTrees(cycle, size),
     progress: (node) => node.antiEntropy.buildProgress,
   },
+  catch_up: { rows: 'scattered', restoresCopies: true, mustKeepUp: true, limit: 'repair' },
   anti_entropy: { rows: 'scattered', restoresCopies: true, mustKeepUp: true, limit: 'repair' },
   repair_merge: { rows: 'scattered', isWriting: true, restoresCopies: true, mustKeepUp: true },
   scrub: {

@@ -129,6 +129,11 @@ export class StorageNode implements Machine<StorageEvent, StorageEffect>, Cycle 
     return this.components.majorityLoss.isRecovering(peer, this.now.monoMs);
   }
 
+  /** The writes that a peer has missed in an absence, and is still getting from this node. */
+  backlogOf(peer: string): number {
+    return this.components.antiEntropy.catchUp.backlogOf(peer);
+  }
+
   /** What the drain is doing or waiting for, or undefined if the node is not draining. */
   get draining(): string | undefined {
     return this.components.drain.status;
@@ -202,6 +207,7 @@ export class StorageNode implements Machine<StorageEvent, StorageEffect>, Cycle 
     if (!route.isUncounted) this.countedEvents++;
     else if (isReplicaRequest(message) && components.servesQuorums)
       components.runner.onRequest(this.now.monoMs);
+    if (from.role === 'storage') components.antiEntropy.catchUp.onMessage(from.name, from.boot);
     try {
       for (const holds of route.requires) if (!holds(components, this, from)) return;
       const chosen = route.handle(components, this, from, message);

@@ -96,6 +96,8 @@ export const heartbeatAck = withTail(
     quietest: { tag: 197, schema: varint },
     /** How long even a small commit takes, rounded. It is 0 on a disk that syncs within a millisecond. */
     syncMs: { tag: 198, schema: varint },
+    /** The members that have missed writes, with the number that they have yet to get from this node (rule 60). */
+    backlogs: { tag: 199, schema: list(struct({ name: nodeName, rows: varint }), NODES_MAX) },
   },
 );
 

@@ -3,6 +3,7 @@ import { VNODES_MAX } from '../../ring/position.ts';
 import { bool, type Infer, id, list, struct, u8, varint } from '../../codec/schema.ts';
 import { FRAME_MESSAGES_MAX } from '../limits.ts';
 import { statePart } from '../state-part.ts';
+import { withTail } from '../tail.ts';
 
 /**
  * Anti-entropy between two owners. The exchange is stateless: the receiver compares each message with its
@@ -74,7 +75,10 @@ export const rowsResponse = struct({
 });
 
 /** `pushed` counts the bytes of all states that the sender's boot has pushed to the receiver. */
-export const pushRequest = struct({ pushed: varint });
+export const pushRequest = withTail(struct({ pushed: varint }), {
+  /** The writes that the receiver has missed in an absence, and has yet to get from the sender (rule 60). */
+  backlog: { tag: 192, schema: varint },
+});
 /** The count at which the sender must stop. The row that reaches it is sent whole. */
 export const pushGrant = struct({ limit: varint });
 

@@ -122,7 +122,8 @@ describe('owners that differ', () => {
     }
     net.run(ALL_ROUNDS_MS);
     expect(net.pods.get('b')?.store.count('rows')).toBe(many.length);
-    expect(entriesSent(net)).toBe(1);
+    // Each other owner may find the difference.
+    expect(entriesSent(net)).toBeLessThanOrEqual(2);
     expect(net.messages('treeNodes').map(({ level }) => level)).toContain(2);
   });
 

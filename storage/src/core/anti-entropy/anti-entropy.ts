@@ -2,7 +2,7 @@ import { DecodeError } from '@circlet/shared/codec/bytes.ts';
 import { FANOUT, isRange, LEVEL_MAX, prefixesOf } from '@circlet/shared/merkle/range.ts';
 import { addressOf, type FrameHeader } from '@circlet/shared/protocol/frame.ts';
 import type { MessageOf } from '@circlet/shared/protocol/message.ts';
-import { isPage } from '@circlet/shared/protocol/state-part.ts';
+import { isPage, type WireStatePart } from '@circlet/shared/protocol/state-part.ts';
 import type { Ring } from '@circlet/shared/ring/topology.ts';
 import { log, send, toPeer, type Cycle } from '../effects.ts';
 import type { Pruner } from '../reaping/pruner.ts';
@@ -11,7 +11,9 @@ import { RING_END, type ScanResult, type Store } from '../store/store.ts';
 import { Inbox } from '../background/inbox.ts';
 import type { SliceSize } from '../background/job.ts';
 import type { RateLimits, Runner } from '../background/runner.ts';
+import { CatchUp } from './catch-up.ts';
 import { PushCredits, windowAmong } from './push-credits.ts';
+import { RoundPauses } from './round-pauses.ts';
 import { Trees } from './trees.ts';
 import { type TreeMessage, MerkleExchange } from './merkle-exchange.ts';
 
@@ -64,6 +66,8 @@ interface TopologyState {
   readonly exchange: MerkleExchange;
   /** The pushed rows that wait to be merged. */
   readonly inbox: Inbox;
+  /** The digests of the missed rows that only one owner has pushed so far. */
+  readonly firstCopies: Set<string>;
 }
 
 /**
@@ -73,10 +77,15 @@ interface TopologyState {
  * {@link MerkleExchange} descends the trees to the rows that differ. Those rows are sent as states and
  * merged, as far as the receiver has granted ({@link PushCredits}). The {@link Runner} decides when the exchange
  * reads, and how much.
+ *
+ * In a large store that search reads thousands of rows to find one. So {@link CatchUp} pushes the rows that a peer
+ * has missed in an absence, on the same credit.
  */
 export class AntiEntropy {
   /** Rows compared individually since boot, and rows that gained something from a peer. */
   readonly stats = { compared: 0, repaired: 0 };
+  readonly catchUp: CatchUp;
+  private readonly pauses = new RoundPauses();
   private readonly options: AntiEntropyOptions;
   private readonly replicas: Replicas;
   private readonly pruner: Pruner;
@@ -104,6 +113,7 @@ export class AntiEntropy {
     this.pruner = pruner;
     this.runner = runner;
     this.observer = observer;
+    this.catchUp = new CatchUp(options.name, options.store, replicas, runner, this.credits);
     this.firstRoundFraction = random();
   }
 
@@ -116,7 +126,14 @@ export class AntiEntropy {
     const exchange = new MerkleExchange(name, store, this.credits, ring, trees, (prefix, nowMs) =>
       this.observer.onCorruptRow(prefix, nowMs),
     );
-    this.state = { ring, trees, exchange, inbox: new Inbox(this.runner, 'repair_merge') };
+    this.state = {
+      ring,
+      trees,
+      exchange,
+      inbox: new Inbox(this.runner, 'repair_merge'),
+      firstCopies: new Set(),
+    };
+    if (this.options.repair !== undefined) this.catchUp.adopt(ring);
     return trees;
   }
 
@@ -139,6 +156,11 @@ export class AntiEntropy {
     this.state?.exchange.drop(peer);
   }
 
+  /** Records how many hints or missed writes a peer has left to deliver. A full disk takes none of them. */
+  onBacklog({ now }: Cycle, rows: number): void {
+    if (this.options.store.hasRoomFor('copies')) this.pauses.onBacklog(rows, now.monoMs);
+  }
+
   /** Runs once a second while the node is ready. */
   tick(cycle: Cycle, isAlive: (name: string) => boolean): void {
     const { state } = this;
@@ -150,6 +172,7 @@ export class AntiEntropy {
       this.scheduleSlice(cycle, state);
       return;
     }
+    this.catchUp.tick(cycle, state.ring, isAlive);
     const { monoMs } = cycle.now;
     this.nextRoundMs ??= monoMs + repair.everyMs * this.firstRoundFraction;
     if (monoMs >= this.nextRoundMs) {
@@ -171,6 +194,7 @@ export class AntiEntropy {
     if (message.kind === 'treeRoots' || message.kind === 'rowsRequest') this.pruner.isUrgent = true;
     // Until pruning is done, our trees include what peers have already pruned. Comparing would bring it back.
     if (!this.pruner.isDone && isTreeMessage(message)) return;
+    if (message.kind === 'treeRoots' && this.isPaused(cycle, 'from', peer)) return;
     // Sending rows would bring it back too. The requester retries.
     if (this.pruner.isRunning && message.kind === 'rowsRequest') return;
     const isPush =
@@ -180,11 +204,14 @@ export class AntiEntropy {
     if (message.kind === 'rowsResponse' && !isPush) {
       this.mergeRows(cycle, peer, state, message);
     } else if (message.kind === 'rowsResponse') {
-      state.inbox.add(cycle, message.entries, (later, entries) => {
+      const isCatchUp = !message.more && this.pauses.isBehind(cycle.now.monoMs);
+      const needed = isCatchUp ? withoutSecondCopies(message.entries, state.firstCopies) : message.entries;
+      state.inbox.add(cycle, needed, (later, entries) => {
         this.mergeRows(later, peer, state, { ...message, entries });
         this.scheduleSlice(later, state);
       });
     } else if (message.kind === 'pushRequest') {
+      this.onBacklog(cycle, message.backlog ?? 0);
       // The grant queues behind the rows that were pushed before, so they are committed by the time that it is sent.
       state.inbox.add(cycle, [], (later) => {
         const room = this.options.store.hasRoomFor('copies')
@@ -194,6 +221,7 @@ export class AntiEntropy {
       });
     } else if (message.kind === 'pushGrant') {
       this.credits.onGrant(peer, message.limit);
+      this.catchUp.onGrant(cycle, peer, message.limit, state.ring.topology.members.length);
       state.exchange.resume(peer);
     } else {
       const { exchange } = state;
@@ -230,8 +258,13 @@ export class AntiEntropy {
     // Record the round even if no roots are sent. Otherwise two nodes that fill a third would both send
     // everything.
     this.lastRoundMs.set(peer, monoMs);
+    if (this.isPaused(cycle, 'to', peer)) return;
     const roots = exchange.rootsFor(peer, monoMs);
     if (roots !== undefined) cycle.effects.push(toPeer(peer, roots));
+  }
+
+  private isPaused({ now }: Cycle, direction: 'to' | 'from', peer: string): boolean {
+    return this.pauses.skips(`${direction} ${peer}`, this.catchUp.backlogOf(peer), now.monoMs);
   }
 
   private scheduleSlice(cycle: Cycle, state: TopologyState): void {
@@ -282,6 +315,20 @@ export class AntiEntropy {
   }
 }
 
+/** Every other owner pushes a missed row, and merging both copies would double the time to catch up. */
+function withoutSecondCopies(
+  entries: readonly WireStatePart[],
+  firstCopies: Set<string>,
+): readonly WireStatePart[] {
+  if (firstCopies.size > FIRST_COPIES_MAX) firstCopies.clear();
+  return entries.filter(({ digest, parts }) => {
+    if (parts > 1) return true;
+    const isSecond = firstCopies.delete(digest);
+    if (!isSecond) firstCopies.add(digest);
+    return !isSecond;
+  });
+}
+
 function isTreeMessage(message: AntiEntropyMessage): message is TreeMessage {
   return message.kind === 'treeRoots' || message.kind === 'treeNodes' || message.kind === 'treeRows';
 }
@@ -316,6 +363,8 @@ function validate(message: AntiEntropyMessage, vnodes: number): void {
   }
 }
 
+/** About a megabyte, and many windows of small rows. */
+const FIRST_COPIES_MAX = 16_384;
 const RESPONSE_BYTES_PER_SECOND = 1024 * 1024;
 /** Leaves room to add a window without losing precision. */
 const PUSHED_MAX = 2 ** 52;

@@ -19,7 +19,7 @@ import {
   rangeOf,
   wholeVnode,
 } from '@circlet/shared/merkle/range.ts';
-import { TREE_DEPTH } from '@circlet/shared/merkle/tree.ts';
+import { LEAVES, TREE_DEPTH } from '@circlet/shared/merkle/tree.ts';
 import { ROWS_LISTED_MAX, type TreeNodes } from '@circlet/shared/protocol/node-node/anti-entropy.ts';
 import { STATE_PART_BYTES_MAX } from '@circlet/shared/protocol/limits.ts';
 import type { MessageOf } from '@circlet/shared/protocol/message.ts';
@@ -39,9 +39,12 @@ import {
   type KeyRange,
   scanRange,
 } from '../transfer/positions.ts';
+import { LeafDifferences } from './leaf-differences.ts';
 import type { PushCredits } from './push-credits.ts';
 import {
   type CompareTask,
+  type DescribeTask,
+  type HashTask,
   isPush,
   type SendTask,
   type ReconcileTask,
@@ -49,7 +52,7 @@ import {
   type Task,
   Tasks,
 } from './tasks.ts';
-import { hashOf, type Trees } from './trees.ts';
+import type { Trees } from './trees.ts';
 
 /**
  * Finds and sends the rows in which two owners differ (messages: `protocol/node-node/anti-entropy.ts` in shared).
@@ -61,8 +64,8 @@ import { hashOf, type Trees } from './trees.ts';
 export class MerkleExchange {
   private readonly name: string;
   private readonly store: Store;
-  /** The rows that the current slice may still read, and the bytes that it may still send. */
-  private left = { rows: 0, bytes: 0 };
+  /** The rows that the current slice may still handle, how many of them it may read, and the bytes that it may send. */
+  private left = { rows: 0, reads: 0, bytes: 0 };
   private readonly credits: PushCredits;
   /** The peers that the tasks of this slice have pushed to, or would have. */
   private readonly receivers = new Set<string>();
@@ -71,6 +74,7 @@ export class MerkleExchange {
   private readonly onCorrupt: CorruptRowHandler;
   private readonly peers: ReadonlySet<string>;
   private readonly tasks = new Tasks();
+  private readonly differences = new LeafDifferences();
   /** When each vnode last saw exchange activity. */
   private readonly lastActiveMs = new Map<number, number>();
   /**
@@ -141,7 +145,7 @@ export class MerkleExchange {
 
   /** Runs tasks until they have used up `size`. */
   runSlice(cycle: Cycle, size: SliceSize): Work {
-    this.left = { ...size };
+    this.left = { ...size, reads: READS_PER_SLICE };
     while (this.isBusy && !this.isSpent) this.runTask(cycle);
     // The request follows the pushed rows, so the peer answers it when it has stored them.
     for (const peer of this.receivers) this.credits.request(cycle, peer);
@@ -150,11 +154,17 @@ export class MerkleExchange {
   }
 
   private get isSpent(): boolean {
-    return this.left.rows <= 0 || this.left.bytes <= 0;
+    return this.left.rows <= 0 || this.left.reads <= 0 || this.left.bytes <= 0;
   }
 
   private countRead(entries: readonly Entry[]): void {
-    this.left.rows -= Math.max(entries.length, valueBytes(entries) / BYTES_PER_ROW);
+    const rows = Math.max(entries.length, valueBytes(entries) / BYTES_PER_ROW);
+    this.left.rows -= rows;
+    this.left.reads -= rows;
+  }
+
+  private get rowsToRead(): number {
+    return Math.max(1, Math.floor(Math.min(this.left.rows, this.left.reads)));
   }
 
   /** Runs once a second, because a request for credit or its grant may have been lost. */
@@ -183,6 +193,12 @@ export class MerkleExchange {
         break;
       case 'compare':
         this.compare(cycle, task);
+        break;
+      case 'describe':
+        this.describe(cycle, task);
+        break;
+      case 'hash':
+        this.hashRows(cycle, task);
         break;
       case 'reconcile':
         this.reconcile(cycle, task);
@@ -254,7 +270,7 @@ export class MerkleExchange {
     this.lastActiveMs.set(vnode, cycle.now.monoMs);
     const range = { vnode, level, index };
     if (message.kind === 'treeNodes') {
-      this.compareNodes(cycle, peer, range, message);
+      this.descend(cycle, peer, range, message);
     } else if (!message.full || message.rows.length > 0) {
       const theirs = new Map(message.rows.map(({ offset, ...listed }) => [offset, listed]));
       this.add({
@@ -280,42 +296,56 @@ export class MerkleExchange {
       }
       this.left.rows--;
       if (!this.canCompare(vnode, peer) || this.mustDefer(vnode, `from ${peer}`, cycle.now.monoMs)) continue;
+      this.differences.beginRound(peer, vnode);
       const ours = this.trees.hash(wholeVnode(vnode));
       if (hash === fullHash(ours)) continue;
       this.lastActiveMs.set(vnode, cycle.now.monoMs);
-      this.describe(cycle, peer, wholeVnode(vnode), ours, hash === EMPTY_FULL_HASH && !isStale);
+      this.onDifference(cycle, peer, wholeVnode(vnode), ours, hash === EMPTY_FULL_HASH && !isStale);
     }
   }
 
-  private compareNodes(cycle: Cycle, peer: string, range: Range, { hashes, full }: TreeNodes): void {
-    this.childrenOf(range).forEach((ours, child) => {
-      const theirs = hashes[child] ?? EMPTY_SHORT_HASH;
+  private compareChildren(
+    cycle: Cycle,
+    { peer, range, children }: HashTask,
+    { hashes, full }: TreeNodes,
+  ): void {
+    // Where some leaves are empty, the others have few rows, and reading them costs less than another round.
+    const areLargeLeaves =
+      range.level + 1 === TREE_DEPTH && this.trees.rowsAtLeast(wholeVnode(range.vnode)) >= LEAVES;
+    children.forEach((ours, index) => {
+      const child = childOf(range, index);
+      const theirs = hashes[index] ?? EMPTY_SHORT_HASH;
       if (theirs === shortHash(ours)) return;
-      if (!full) this.describe(cycle, peer, childOf(range, child), ours, theirs === EMPTY_SHORT_HASH);
-      else if (theirs !== EMPTY_SHORT_HASH) this.inquire(cycle, peer, childOf(range, child), ours);
+      const isEmptyThere = theirs === EMPTY_SHORT_HASH;
+      if (
+        areLargeLeaves &&
+        !isEmptyThere &&
+        !this.differences.isLasting(peer, child, shortHash(ours), theirs)
+      )
+        return;
+      if (!full) this.onDifference(cycle, peer, child, ours, isEmptyThere);
+      else if (!isEmptyThere) this.inquire(cycle, peer, child, ours);
     });
   }
 
   /** Prompts a peer with a full disk to list a range, or to send all of it if this node has nothing there. */
   private inquire(cycle: Cycle, peer: string, range: Range, ours: Words128): void {
     if (isEmptyHash(ours) || range.level === LEVEL_MAX) this.sendRows(cycle, peer, range, []);
-    else this.sendNodes(cycle, peer, range);
-  }
-
-  private sendNodes(cycle: Cycle, peer: string, range: Range): void {
-    const hashes = this.childrenOf(range).map(shortHash);
-    this.send(cycle, peer, { kind: 'treeNodes', ...range, full: !this.store.hasRoomFor('copies'), hashes });
+    else this.descend(cycle, peer, range);
   }
 
   private sendRows(cycle: Cycle, peer: string, range: Range, rows: MessageOf<'treeRows'>['rows']): void {
     this.send(cycle, peer, { kind: 'treeRows', ...range, full: !this.store.hasRoomFor('copies'), rows });
   }
 
-  /**
-   * Describes a range that differs: lists its rows if they are few, and otherwise sends its children's
-   * hashes.
-   */
-  private describe(cycle: Cycle, peer: string, range: Range, ours: Words128, isEmptyThere: boolean): void {
+  /** Has a range sent whole if one side has nothing there, and otherwise narrows the difference down. */
+  private onDifference(
+    cycle: Cycle,
+    peer: string,
+    range: Range,
+    ours: Words128,
+    isEmptyThere: boolean,
+  ): void {
     if (isEmptyHash(ours)) {
       if (this.store.hasRoomFor('copies')) this.sendRows(cycle, peer, range, []);
       return;
@@ -332,9 +362,14 @@ export class MerkleExchange {
       });
       return;
     }
+    this.add({ kind: 'describe', peer, range });
+  }
+
+  /** Lists the rows of a range if they are few, and otherwise sends its children's hashes. */
+  private describe(cycle: Cycle, { peer, range }: DescribeTask): void {
     const rows = this.fewRowsIn(range);
     if (rows === undefined) {
-      this.sendNodes(cycle, peer, range);
+      this.descend(cycle, peer, range);
       return;
     }
     const first = this.firstOf(range);
@@ -357,20 +392,37 @@ export class MerkleExchange {
     return isAll ? entries : undefined;
   }
 
-  /** Returns the hashes of a range's children: from the tree, or computed from the rows below leaf level. */
-  private childrenOf(range: Range): readonly Words128[] {
-    const level = range.level + 1;
-    const children = Array.from({ length: FANOUT }, (_, child) => childOf(range, child));
-    if (level <= TREE_DEPTH) return children.map((child) => this.trees.hash(child));
-    const sums: Words128[] = children.map(() => EMPTY_HASH);
-    const limits = { entries: ROWS_SUMMED_MAX, bytes: Number.POSITIVE_INFINITY };
-    const { entries } = rowsIn(this.store, range, this.ring.vnodes, limits);
-    this.countRead(entries);
-    for (const entry of entries) {
-      const child = rangeOf(entry.at.prefix, level, this.ring.vnodes).index % FANOUT;
-      sums[child] = xor(sums[child] ?? EMPTY_HASH, hashOf(entry));
+  /** Sends the hashes of a range's children, or compares them with `theirs`. */
+  private descend(cycle: Cycle, peer: string, range: Range, theirs?: HashTask['theirs']): void {
+    const isInTree = range.level < TREE_DEPTH;
+    const children = Array.from({ length: FANOUT }, (_, child) =>
+      isInTree ? this.trees.hash(childOf(range, child)) : EMPTY_HASH,
+    );
+    const task: HashTask = { kind: 'hash', peer, range, from: this.firstOf(range), children, theirs };
+    if (isInTree) this.onHashed(cycle, task);
+    else this.add(task);
+  }
+
+  /** A write between two slices can only make a child look different, which costs a closer look. */
+  private hashRows(cycle: Cycle, task: HashTask): void {
+    const { range, children } = task;
+    const [, end] = prefixesOf(range, this.ring.vnodes);
+    const rows = Math.max(FANOUT, this.rowsToRead);
+    const span = scanRange(this.store, task.from, end, { entries: rows, bytes: rows * BYTES_PER_ROW });
+    for (const { prefix, hash, entries } of span.positions) {
+      const child = rangeOf(prefix, range.level + 1, this.ring.vnodes).index % FANOUT;
+      children[child] = xor(children[child] ?? EMPTY_HASH, hash);
+      this.countRead(entries);
     }
-    return sums;
+    if (span.reached < end) this.add({ ...task, from: span.reached });
+    else this.onHashed(cycle, task);
+  }
+
+  private onHashed(cycle: Cycle, task: HashTask): void {
+    const { peer, range, children, theirs } = task;
+    if (theirs !== undefined) return this.compareChildren(cycle, task, theirs);
+    const full = !this.store.hasRoomFor('copies');
+    this.send(cycle, peer, { kind: 'treeNodes', ...range, full, hashes: children.map(shortHash) });
   }
 
   // ---- rows ----
@@ -393,10 +445,10 @@ export class MerkleExchange {
     const isStale = !task.full && task.from === first && cycle.now.monoMs - task.sinceMs > STALE_MS;
     if (isStale && range.level <= TREE_DEPTH) {
       // Another owner may have sent the peer the whole range in the meantime.
-      this.describe(cycle, peer, range, this.trees.hash(range), false);
+      this.onDifference(cycle, peer, range, this.trees.hash(range), false);
       return;
     }
-    const entries = Math.max(1, Math.min(Math.floor(this.left.rows), ROWS_PER_TASK));
+    const entries = this.rowsToRead;
     const span = scanRange(this.store, task.from, end, { entries, bytes: this.bytesFor(task) });
     for (const position of span.positions) this.charge(cycle, position.entries);
     const from = this.sendDiffering(cycle, task, span);
@@ -454,12 +506,8 @@ export class MerkleExchange {
   }
 
   private pushRows(cycle: Cycle, peer: string, entries: readonly WireStatePart[], more: boolean): void {
-    if (entries.length === 0) return;
-    // The peer does not reassemble pushed rows, so each page stands alone.
-    const header = { requestId: 0, page: 0, pages: 1, more: more && this.store.hasRoomFor('copies') };
-    for (const page of paginate(entries))
-      this.send(cycle, peer, { kind: 'rowsResponse', ...page, ...header });
-    for (const entry of entries) this.credits.spend(peer, partBytes(entry));
+    this.left.bytes -= bytesOf(entries);
+    this.credits.push(cycle, peer, entries, more && this.store.hasRoomFor('copies'));
   }
 
   private sendRequested(cycle: Cycle, task: SendTask): void {
@@ -510,10 +558,14 @@ function sizeOf(message: OutboundMessage): number {
     case 'rowsRequest':
       return 20 + 8 * message.prefixes.length;
     case 'rowsResponse':
-      return message.entries.reduce((sum, entry) => sum + partBytes(entry) + 24, 20);
+      return 20 + bytesOf(message.entries);
     default:
       return unreachable(message);
   }
+}
+
+function bytesOf(entries: readonly WireStatePart[]): number {
+  return entries.reduce((sum, entry) => sum + partBytes(entry) + 24, 0);
 }
 
 /** An exchange with no activity for this long has ended. */
@@ -522,7 +574,6 @@ const SILENCE_MS = 3_000;
 const STALE_MS = 1_000;
 /** Bounds `covered` to a few megabytes. Peers send rows beyond this number again in each round. */
 const COVERED_MAX = 65_536;
-const ROWS_PER_TASK = 128;
+/** The runner sizes a slice by earlier ones, which may only have compared hashes in memory. */
+const READS_PER_SLICE = 128;
 const POSITIONS_PER_TASK = 64;
-/** The most rows hashed under one leaf. Only a node with billions of rows reaches it. */
-const ROWS_SUMMED_MAX = 100_000;

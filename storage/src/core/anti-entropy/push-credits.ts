@@ -1,4 +1,6 @@
+import type { WireStatePart } from '@circlet/shared/protocol/state-part.ts';
 import { type Cycle, toPeer } from '../effects.ts';
+import { paginate, partBytes } from '../transfer/state-parts.ts';
 
 /**
  * The sender's side of flow control for pushed rows (`pushRequest` and `pushGrant` in
@@ -15,8 +17,19 @@ export class PushCredits {
     return limit - pushed;
   }
 
-  spend(peer: string, bytes: number): void {
-    this.link(peer).pushed += bytes;
+  pushedTo(peer: string): number {
+    return this.link(peer).pushed;
+  }
+
+  /** Sends rows on credit. With `more`, the peer sends back whatever it has beyond them. */
+  push(cycle: Cycle, peer: string, parts: readonly WireStatePart[], more: boolean): void {
+    if (parts.length === 0) return;
+    // The peer does not reassemble pushed rows, so each page stands alone.
+    for (const { entries } of paginate(parts))
+      cycle.effects.push(
+        toPeer(peer, { kind: 'rowsResponse', requestId: 0, page: 0, pages: 1, more, entries }),
+      );
+    for (const part of parts) this.link(peer).pushed += partBytes(part);
   }
 
   /** Records the boot of a peer that sent a message. A new process has granted nothing, and may be older. */
@@ -52,10 +65,10 @@ export class PushCredits {
     return true;
   }
 
-  private repeatRequest(cycle: Cycle, peer: string): void {
+  repeatRequest(cycle: Cycle, peer: string, backlog?: number): void {
     const link = this.link(peer);
     link.requestedAt = link.pushed;
-    cycle.effects.push(toPeer(peer, { kind: 'pushRequest', pushed: link.pushed }));
+    cycle.effects.push(toPeer(peer, { kind: 'pushRequest', pushed: link.pushed, backlog }));
   }
 
   private link(peer: string): Link {

@@ -1,3 +1,4 @@
+import type { Words128 } from '@circlet/shared/hash/md5.ts';
 import type { MessageOf } from '@circlet/shared/protocol/message.ts';
 import type { Range } from '@circlet/shared/merkle/range.ts';
 
@@ -102,6 +103,25 @@ export interface CompareTask {
   readonly sinceMs: number;
 }
 
+/** Tells the peer about a range that differs. That may read some rows, so each range is a task of its own. */
+export interface DescribeTask {
+  readonly kind: 'describe';
+  readonly peer: string;
+  readonly range: Range;
+}
+
+/** Computes the hashes of a range's children below the leaves. It reads all its rows, over as many slices as that takes. */
+export interface HashTask {
+  readonly kind: 'hash';
+  readonly peer: string;
+  readonly range: Range;
+  /** The next position to read. */
+  readonly from: number;
+  readonly children: Words128[];
+  /** The hashes to compare with. Without them, the task sends its own to the peer. */
+  readonly theirs: MessageOf<'treeNodes'> | undefined;
+}
+
 export interface ReconcileTask {
   readonly kind: 'reconcile';
   readonly peer: string;
@@ -125,7 +145,7 @@ export interface SendTask {
   readonly more: boolean;
 }
 
-export type Task = RoundTask | CompareTask | ReconcileTask | SendTask;
+export type Task = RoundTask | CompareTask | DescribeTask | HashTask | ReconcileTask | SendTask;
 
 /** Returns whether a task may send rows that the peer has not asked for by id. */
 export function isPush(task: Task): boolean {
@@ -133,12 +153,13 @@ export function isPush(task: Task): boolean {
 }
 
 function vnodeOf(task: Task): number | undefined {
-  if (task.kind === 'reconcile') return task.range.vnode;
+  if ('range' in task) return task.range.vnode;
   return task.kind === 'compare' ? task.message.vnode : undefined;
 }
 
 /** Measures a task in list items, which take about a hundred bytes each. */
 function sizeOfTask(task: Task): number {
+  if (task.kind === 'describe' || task.kind === 'hash') return TASK_SIZE;
   if (task.kind === 'send') return TASK_SIZE + task.prefixes.length;
   if (task.kind === 'reconcile') return TASK_SIZE + task.theirs.size;
   if (task.kind === 'round') return TASK_SIZE + task.roots.length;

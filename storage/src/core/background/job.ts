@@ -14,6 +14,7 @@ export type JobName =
   | 'restored_hints'
   | 'cleanup'
   | 'tree_build'
+  | 'catch_up'
   | 'anti_entropy'
   | 'repair_merge'
   | 'scrub'

@@ -53,6 +53,7 @@ export class AtomicReplica {
     if (!isAtomicKey(message.key)) throw new DecodeError('not an atomic key');
     const placement = this.replicas.place(message.key);
     if (!placement.isWriteReplica) return 'not_owner';
+    this.replicas.rows?.requested(placement.at);
     return message.kind === 'vote'
       ? this.vote(cycle, from, message, placement)
       : this.propose(cycle, from, message, placement);

@@ -221,6 +221,7 @@ export class ReplicaServer {
   private write(cycle: Cycle, from: FrameHeader, message: WriteRequest): void {
     const place = this.replicas.place(message.key);
     const before = this.replicas.find(place.isWriteReplica ? 'rows' : 'hints', place.at);
+    if (place.isOwner) this.replicas.rows?.requested(place.at);
     const refusal = this.fallbackRefusal(place.isWriteReplica, message, before);
     if (refusal !== undefined) refuse(cycle, from, message, refusal);
     else if (message.kind === 'merge') this.merge(cycle, from, message, place, before);

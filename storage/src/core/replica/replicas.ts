@@ -48,6 +48,8 @@ export interface RowObserver {
   changed(at: Locator, before: Row | undefined, after: Row | undefined): void;
   /** A corrupt entry was overwritten or deleted, so its previous content is unknown. */
   replaced(at: Locator): void;
+  /** A coordinator writes the row, which an absent owner misses. */
+  requested(at: Locator): void;
   /** The row is corrupt, or replaces a corrupt row and is not repaired yet. */
   suspect(at: Locator, now: Now): void;
 }

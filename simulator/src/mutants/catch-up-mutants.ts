@@ -1,0 +1,54 @@
+import type { Mutant } from './mutant.ts';
+
+const CATCH_UP = 'storage/src/core/anti-entropy/catch-up.ts';
+const LEAF_DIFFERENCES = 'storage/src/core/anti-entropy/leaf-differences.ts';
+const SCENARIOS = 'simulator/src/scenarios/recovery/catching-up.test.ts';
+const LARGE = 'simulator/src/scenarios/large/healing.integration.test.ts';
+
+/** The trees hide these from the seeds, because they repair a small store at once. */
+export const CATCH_UP_MUTANTS: readonly Mutant[] = [
+  {
+    name: 'quick-restarts-go-unnoticed',
+    breaks: 'rule 60: only gossip tells an owner that a peer was away',
+    file: CATCH_UP,
+    from: 'if (peer.boot !== undefined && peer.boot !== boot) this.onAway(name);',
+    to: '',
+    killedBy: {
+      file: SCENARIOS,
+      title:
+        'a restart that gossip overlooks is noticed by its boot, and the coordinator knows of the backlog at once',
+    },
+  },
+  {
+    name: 'sent-rows-count-as-stored',
+    breaks: 'rule 60: an owner forgets a position before the peer has stored its row',
+    file: CATCH_UP,
+    from: 'missed.onSent(prefixes, this.credits.pushedTo(name));',
+    to: '',
+    killedBy: { file: SCENARIOS, title: 'rows that were in flight at a second crash are sent again' },
+  },
+  {
+    name: 'every-differing-leaf-is-read',
+    breaks: 'rule 61: a write in flight makes both owners read its leaf',
+    file: LEAF_DIFFERENCES,
+    from: 'const STREAK_MAX = 8;',
+    to: 'const STREAK_MAX = 1;',
+    killedBy: { file: LARGE, title: 'writes in flight make no node read a leaf' },
+  },
+  {
+    name: 'busy-leaves-are-never-read',
+    breaks: 'rule 61: a leaf that is written all the time is never repaired',
+    file: LEAF_DIFFERENCES,
+    from: ' || current.streaks[index] === 0',
+    to: '',
+    killedBy: { file: LARGE, title: 'the trees repair a leaf whose difference changes all the time' },
+  },
+  {
+    name: 'rounds-race-deliveries',
+    breaks: 'rule 61: rounds search the disks for the rows that hints are delivering',
+    file: 'storage/src/core/routes.ts',
+    from: 'node.antiEntropy.onBacklog(cycle, message.keys);',
+    to: '',
+    killedBy: { file: LARGE, title: 'among 4 nodes, no round searches for the rows of a slow delivery' },
+  },
+];

@@ -1,0 +1,129 @@
+// An owner that was away gets the writes that it missed. No scenario here lets the owners compare their trees.
+// @rule 60
+
+import { readinessReport } from '../../../../storage/src/health.ts';
+import { expect, it } from 'vitest';
+import type { World } from '../../world/world.ts';
+import { AtomicStory, put } from '../atomic/atomic-story.ts';
+import { keyNamed, Story } from '../story.ts';
+
+const repair = { everyMs: 1e12, bytesPerSecond: 8_000_000, scrubRowsPerSecond: 100 };
+const keys = (count: number, name = 'k') => Array.from({ length: count }, (_, i) => keyNamed(`${name}${i}`));
+const MISSED = keys(20);
+
+function storyWhere(leave: (world: World) => void) {
+  const story = new Story({ seed: 1, storage: 3, repair });
+  for (const key of keys(20, 'old')) story.written(story.put('p', 'v', { key, w: 3 }));
+  story.settle(10_000);
+  leave(story.world);
+  for (const key of MISSED) story.written(story.put('p', 'v', { key }));
+  return {
+    story,
+    world: story.world,
+    lacking: () => MISSED.filter((key) => !story.row('n1', 'rows', key)).length,
+  };
+}
+
+it.each<[string, (world: World) => void, (world: World) => void]>([
+  ['a stop', (world) => world.stop('n1'), (world) => world.start('n1')],
+  ['a crash', (world) => world.crash('n1'), (world) => world.start('n1')],
+  ['a partition', (world) => world.isolate('n1'), (world) => world.heal()],
+])(
+  'after %s, each other owner sends the missed rows and no others, and then falls silent',
+  (_, leave, comeBack) => {
+    const { world, lacking } = storyWhere(leave);
+    world.run(120_000);
+    const pushes = world.tap({ kind: 'rowsResponse' }, 'watch');
+    comeBack(world);
+    world.run(15_000);
+    expect(lacking()).toBe(0);
+    const rows = pushes.frames
+      .flatMap(({ messages }) => messages)
+      .flatMap((each) => (each.kind === 'rowsResponse' ? each.entries : []));
+    expect(rows).toHaveLength(2 * MISSED.length);
+    const requests = world.tap({ kind: 'pushRequest' }, 'watch');
+    world.run(5_000);
+    expect(requests.seen).toBe(0);
+  },
+);
+
+it('a restart that gossip overlooks is noticed by its boot, and the coordinator knows of the backlog at once', () => {
+  const { world, lacking } = storyWhere((each) => each.tap({ kind: 'merge', to: 'n1' }, 'drop'));
+  const before = world.coordinator('p').node('n1').boot;
+  const changes = world.logCount('member_changed');
+  const held = world.tap({ kind: 'rowsResponse' }, 'hold');
+  world.restart('n1');
+  const view = world.coordinator('p').node('n1');
+  world.until(() => view.boot !== before && view.status.lastReport?.ready === true, 5_000);
+  world.run(20);
+  expect(world.coordinator('p').node('n2').status.lastReport?.backlogs).toEqual([
+    { name: 'n1', rows: MISSED.length },
+  ]);
+  held.release();
+  world.run(5_000);
+  expect(world.logCount('member_changed')).toBe(changes);
+  expect(lacking()).toBe(0);
+});
+
+it('one owner is enough if the other has restarted', () => {
+  const { world, lacking } = storyWhere((each) => each.stop('n1'));
+  world.restart('n2');
+  world.start('n1');
+  world.run(5_000);
+  expect(lacking()).toBe(0);
+});
+
+it('rows that were in flight at a second crash are sent again', () => {
+  const { world, lacking } = storyWhere((each) => each.stop('n1'));
+  world.run(30_000);
+  const lost = world.tap({ kind: 'rowsResponse' }, 'drop');
+  world.tap({ kind: 'pushGrant', where: () => lost.seen >= 2 && world.deathsOf('n1') < 2 }, 'drop');
+  world.start('n1');
+  world.until(() => lost.seen >= 2, 5_000);
+  world.crash('n1');
+  lost.stop();
+  world.start('n1');
+  world.run(5_000);
+  expect(lacking()).toBe(0);
+});
+
+it('a full disk holds up the stop guards for only a minute, and catches up once it has room', () => {
+  const { world, lacking } = storyWhere((each) => each.stop('n1'));
+  const behind = () =>
+    readinessReport(world.node('n2'), true)
+      .members?.filter((each) => each.isCatchingUp)
+      .map(({ name }) => name);
+  world.start('n1');
+  world.fill('n1', true);
+  world.run(10_000);
+  expect(behind()).toEqual(['n1']);
+  world.run(60_000);
+  expect(behind()).toEqual([]);
+  expect(lacking()).toBe(MISSED.length);
+  world.fill('n1', false);
+  world.run(5_000);
+  expect(lacking()).toBe(0);
+});
+
+it.each([5, 30])(
+  'among %i nodes, owners send an atomic key, and leave an ordinary one to its hint',
+  (storage) => {
+    const atomic = new AtomicStory({ storage, coordinators: 1, repair });
+    const { story, world, C } = atomic;
+    const key = keys(500).find((each) => story.ownersOf(each).includes(C)) ?? story.key;
+    world.run(2_000);
+    world.isolate(C);
+    atomic.written('p', put(7));
+    story.written(story.put('p', 'v', { key }));
+    world.run(10_000);
+    const pushes = world.tap({ kind: 'rowsResponse' }, 'watch');
+    world.heal();
+    world.run(20_000);
+    expect(atomic.holds(C)).toBe(7);
+    expect(story.holds(C, key)).toEqual(['v']);
+    const rows = pushes.frames
+      .flatMap(({ messages }) => messages)
+      .flatMap((each) => (each.kind === 'rowsResponse' ? each.entries : []));
+    expect(rows.map((row) => [...row.key])).toEqual([[...atomic.key], [...atomic.key]]);
+  },
+);

@@ -1,0 +1,234 @@
+import { isAtomicKey } from '@circlet/shared/atomic/key.ts';
+import { rangeOf } from '@circlet/shared/merkle/range.ts';
+import type { WireStatePart } from '@circlet/shared/protocol/state-part.ts';
+import type { Ring } from '@circlet/shared/ring/topology.ts';
+import type { SliceSize, Work } from '../background/job.ts';
+import type { Runner } from '../background/runner.ts';
+import { type Cycle, log } from '../effects.ts';
+import { isRow, type Replicas } from '../replica/replicas.ts';
+import type { Locator, Store } from '../store/store.ts';
+import { rowsAt } from '../transfer/positions.ts';
+import { partBytes, partsOfRow } from '../transfer/state-parts.ts';
+import { MissedWrites } from './missed-writes.ts';
+import { type PushCredits, windowAmong } from './push-credits.ts';
+
+interface Peer {
+  readonly name: string;
+  boot: string | undefined;
+  /** The tick after which the peer last sent a message. */
+  heardAt: number;
+  /** The peer has the writes from before this tick, or they are among its missed ones. */
+  coveredTo: number;
+}
+
+/** It lasts from when a peer is found to be away until it has caught up. */
+interface Absence {
+  readonly missed: MissedWrites;
+  /** The tick in which the peer has shown by a grant that it serves again. */
+  backAt: number | undefined;
+  /** The fewest rows that the peer has lacked since it was last away, and the tick at which it did. */
+  least: { readonly rows: number; readonly at: number };
+  hasOverflowed: boolean;
+}
+
+/**
+ * Sends an owner that was away the rows that were written meanwhile, so that no node searches its disk for them
+ * (rule 60). It promises nothing: the Merkle trees find whatever it misses.
+ *
+ *     present --gossip suspects it, or it has a new boot--> away --grants credit--> back --has all rows--> present
+ */
+export class CatchUp {
+  private readonly name: string;
+  private readonly store: Store;
+  private readonly replicas: Replicas;
+  private readonly runner: Runner;
+  private readonly credits: PushCredits;
+  private peers = new Map<string, Peer>();
+  private readonly absences = new Map<string, Absence>();
+  /** The positions written after each of the last ticks, newest last, because a node learns of an absence late. */
+  private readonly recent: number[][] = [[]];
+  private ticks = 0;
+  /** Whether coordinators find a fallback for an absent owner, whose hint then delivers the write. */
+  private hasFallbacks = false;
+
+  constructor(name: string, store: Store, replicas: Replicas, runner: Runner, credits: PushCredits) {
+    this.name = name;
+    this.store = store;
+    this.replicas = replicas;
+    this.runner = runner;
+    this.credits = credits;
+  }
+
+  adopt(ring: Ring): void {
+    // A refill brings all rows anyway.
+    const names = ring.topology.members
+      .filter(({ name, state }) => name !== this.name && state !== 'refilling' && !ring.isRemoved(name))
+      .map(({ name }) => name);
+    const unknown = { boot: undefined, heardAt: this.ticks, coveredTo: this.ticks };
+    this.peers = new Map(names.map((name) => [name, this.peers.get(name) ?? { name, ...unknown }]));
+    for (const [name, { missed }] of this.absences) {
+      // Peers drop the frames of an earlier topology.
+      if (this.peers.has(name)) missed.sendAgain();
+      else this.absences.delete(name);
+    }
+  }
+
+  /** Records a coordinator's write to a row. */
+  onWrite({ key, prefix }: Locator): void {
+    if (this.peers.size === 0 || (this.hasFallbacks && !isAtomicKey(key))) return;
+    this.recent.at(-1)?.push(prefix);
+    for (const [name, absence] of this.absences)
+      if (this.missesWrites(absence) && this.isShared(name, prefix)) absence.missed.add(prefix);
+  }
+
+  /** Gossip can overlook a quick restart, but a node that starts sends every member a message (rule 39). */
+  onMessage(name: string, boot: string): void {
+    const peer = this.peers.get(name);
+    if (peer === undefined) return;
+    if (peer.boot !== undefined && peer.boot !== boot) this.onAway(name);
+    peer.boot = boot;
+    peer.heardAt = this.ticks;
+  }
+
+  /** Records that a peer is away, or has been until now. */
+  onAway(name: string): void {
+    const peer = this.peers.get(name);
+    if (peer === undefined) return;
+    const earlier = this.absences.get(name);
+    const { missed = new MissedWrites(), hasOverflowed = false } = earlier ?? {};
+    missed.sendAgain();
+    if (earlier === undefined || !this.missesWrites(earlier)) {
+      const written = this.recent.slice(peer.coveredTo - this.ticks - 1).flat();
+      for (const prefix of written) if (this.isShared(name, prefix)) missed.add(prefix);
+    }
+    const least = { rows: Number.POSITIVE_INFINITY, at: this.ticks };
+    this.absences.set(name, { missed, backAt: undefined, least, hasOverflowed });
+  }
+
+  /** A peer grants one window beyond what it has stored, and none while its disk is full. */
+  onGrant(cycle: Cycle, name: string, limit: number, members: number): void {
+    const absence = this.absences.get(name);
+    if (absence === undefined) return;
+    absence.missed.onStored(limit - windowAmong(members));
+    if (limit > this.credits.pushedTo(name)) absence.backAt ??= this.ticks;
+    this.runner.repeat(cycle, 'catch_up', (later, size) => this.runSlice(later, size));
+  }
+
+  /** Runs once a second while the node is ready. */
+  tick(cycle: Cycle, { topology }: Ring, isAlive: (name: string) => boolean): void {
+    const hosts = topology.members.filter(({ state }) => state !== 'joining');
+    const alive = hosts.filter(({ name }) => name === this.name || isAlive(name));
+    this.hasFallbacks = hosts.length > topology.replicas && alive.length >= topology.replicas;
+    for (const peer of this.peers.values()) {
+      if (!isAlive(peer.name)) this.onAway(peer.name);
+      else this.advance(cycle, peer);
+    }
+    this.ticks++;
+    if (this.recent.push([]) > RECENT_TICKS) this.recent.shift();
+    this.keepWithinLimit(cycle);
+  }
+
+  /**
+   * Returns the rows and hints that a peer has yet to get from this node after an absence. A peer that has stopped
+   * catching up, as with a full disk, counts as 0, or it would hold up the restart that may mend it.
+   */
+  backlogOf(name: string): number {
+    const absence = this.absences.get(name);
+    return absence === undefined || this.ticks - absence.least.at > STALLED_TICKS
+      ? 0
+      : this.rowsFor(name, absence);
+  }
+
+  get backlogs(): readonly { readonly name: string; readonly rows: number }[] {
+    return [...this.absences.keys()]
+      .map((name) => ({ name, rows: this.backlogOf(name) }))
+      .filter(({ rows }) => rows > 0);
+  }
+
+  private rowsFor(name: string, { missed }: Absence): number {
+    return missed.size + (this.replicas.hints?.countFor(name) ?? 0);
+  }
+
+  private advance(cycle: Cycle, peer: Peer): void {
+    const { name } = peer;
+    const absence = this.absences.get(name);
+    peer.coveredTo = Math.max(peer.coveredTo, peer.heardAt - MARGIN_TICKS);
+    if (absence === undefined) return;
+    const rows = this.rowsFor(name, absence);
+    const isMissing = this.missesWrites(absence);
+    if (isMissing) peer.coveredTo = this.ticks + 1;
+    // The backlog still grows for a moment after the return.
+    if (rows < absence.least.rows || (isMissing && absence.backAt !== undefined))
+      absence.least = { rows, at: this.ticks };
+    if (rows === 0 && !isMissing) this.absences.delete(name);
+    // A request or its grant may have been lost.
+    else if (absence.backAt === undefined || absence.missed.size > 0)
+      this.credits.repeatRequest(cycle, name, this.backlogOf(name));
+  }
+
+  private missesWrites({ backAt }: Absence): boolean {
+    return backAt === undefined || this.ticks <= backAt + MARGIN_TICKS;
+  }
+
+  private isShared(peer: string, prefix: number): boolean {
+    const { ring } = this.replicas;
+    if (ring === undefined) return false;
+    const { vnode } = rangeOf(prefix, 0, ring.vnodes);
+    return ring.isOwner(vnode, peer) && ring.isOwner(vnode, this.name);
+  }
+
+  /** The longest backlog gives way, so that a dead member does not take the room of one that restarts. */
+  private keepWithinLimit(cycle: Cycle): void {
+    const absences = [...this.absences].toSorted(([, a], [, b]) => b.missed.size - a.missed.size);
+    const excess = absences.reduce((sum, [, { missed }]) => sum + missed.size, -POSITIONS_MAX);
+    if (absences[0] === undefined || excess <= 0) return;
+    const [member, longest] = absences[0];
+    longest.missed.dropNewest(excess);
+    if (!longest.hasOverflowed) cycle.effects.push(log('warn', 'too_many_missed_writes', { member }));
+    longest.hasOverflowed = true;
+  }
+
+  /** Pushes rows to the first peer that has credit, which then goes to the back. */
+  private runSlice(cycle: Cycle, size: SliceSize): Work | undefined {
+    const due = [...this.absences].find(
+      ([name, { backAt, missed }]) => backAt !== undefined && missed.unsent > 0 && this.credits.of(name) > 0,
+    );
+    if (due === undefined) return undefined;
+    const [name, absence] = due;
+    const { missed } = absence;
+    this.absences.delete(name);
+    this.absences.set(name, absence);
+    const bytesMax = Math.min(size.bytes, this.credits.of(name));
+    const prefixes: number[] = [];
+    const parts: WireStatePart[] = [];
+    let bytes = 0;
+    while (missed.unsent > 0 && prefixes.length < size.rows && bytes < bytesMax) {
+      const prefix = missed.take();
+      prefixes.push(prefix);
+      for (const part of this.isShared(name, prefix) ? this.partsAt(prefix) : []) {
+        parts.push(part);
+        bytes += partBytes(part);
+      }
+    }
+    this.credits.push(cycle, name, parts, false);
+    missed.onSent(prefixes, this.credits.pushedTo(name));
+    this.credits.request(cycle, name);
+    return { rows: prefixes.length, bytes, transferred: bytes };
+  }
+
+  /** `find` prunes each row, so catching up need not wait for the pass after a reap round, which can take hours (rule 8). */
+  private partsAt(prefix: number): readonly WireStatePart[] {
+    return rowsAt(this.store, prefix).flatMap(({ at }) => {
+      const row = this.replicas.find('rows', at);
+      return isRow(row) ? partsOfRow(at.key, row) : [];
+    });
+  }
+}
+
+/** A node that fails loses the writes in its inbox, and coordinators notice its return only with a heartbeat. */
+const MARGIN_TICKS = 3;
+/** Longer than gossip takes to tell all members of a suspicion. */
+const RECENT_TICKS = 15;
+const STALLED_TICKS = 60;
+/** 8 MiB, which last for 50 minutes at 333 writes a second. */
+const POSITIONS_MAX = 2 ** 20;
