@@ -22,6 +22,7 @@ const PRESETS: Readonly<Record<string, () => Promise<{ readonly preset: Command 
   neighbours: () => import('./neighbours/main.ts'),
   nodes: () => import('./nodes.ts'),
   overload: () => import('./overload/main.ts'),
+  restart: () => import('./restart.ts'),
   scale: () => import('./scale.ts'),
   'slow-disk': () => import('./slow-disk.ts'),
   'start-cluster': () => import('./start-cluster.ts'),

@@ -22,6 +22,7 @@ const TINY: Readonly<Record<string, string>> = {
   'bench:neighbours': '--seconds 2 --rounds 1 puts batches one-item',
   'bench:nodes': '--nodes 6 --keys 100 --rate 50 --seconds 1 --rounds 1',
   'bench:overload': '--seconds 1 --uncapped get-256',
+  'bench:restart': '--keys 2000 --away 1 --rate 30',
   'bench:scale': '--small 100 --large 1000 --operations 300 --new-keys 200 --rounds 1',
   'bench:idle': '--seconds 1 --operations 200 --rounds 1',
   'bench:slow-disk': '--seconds 1 --rounds 1',

@@ -12,6 +12,7 @@ import { measureAll } from './load.ts';
 
 /** The keys are sorted an arc of the ring at a time, which bounds the memory. */
 const ARCS = 256;
+const RANDOM_BATCH = 100_000;
 
 /** Returns the name of the nth key in the bucket `bench`. */
 export const nameOf = (n: number) => `k${String(n).padStart(8, '0')}`;
@@ -42,24 +43,39 @@ export async function fillInBatches(
  * Fills the stores of stopped pods by copying the first pod's row of key 0 to `keys` keys, which is much faster
  * than writing them.
  */
-export async function fillStores([first = '', ...others]: readonly string[], keys: number): Promise<void> {
-  await fillStore(first, keys);
-  for (const dataDir of others) copyRows(first, dataDir);
+export async function fillStores(
+  [first = '', ...others]: readonly string[],
+  keys: number,
+  order: FillOrder = 'ring',
+): Promise<void> {
+  await fillStore(first, keys, order);
+  for (const dataDir of others) {
+    if (order === 'ring') copyRows(first, dataDir);
+    else await fillStore(dataDir, keys, order);
+  }
 }
 
-async function fillStore(dataDir: string, keys: number): Promise<void> {
-  const store = new SqliteStore({ path: join(dataDir, 'store.sqlite'), cacheKiB: 64 * 1024 });
+/** Ring order is quickest. Random order scatters neighbouring pages over the file, as clients do. */
+export type FillOrder = 'ring' | 'random';
+
+function* batchesOf(keys: number, order: FillOrder): Generator<readonly Locator[]> {
+  const batches = Map.groupBy(Array.from({ length: keys }).keys(), (n) =>
+    Math.floor(order === 'ring' ? locate(n).prefix / (RING_END / ARCS) : n / RANDOM_BATCH),
+  );
+  for (const [, numbers] of [...batches].toSorted(([a], [b]) => a - b)) {
+    const batch = numbers.map(locate);
+    yield order === 'ring' ? batch.toSorted((a, b) => a.prefix - b.prefix) : batch;
+  }
+}
+
+async function fillStore(dataDir: string, keys: number, order: FillOrder): Promise<void> {
+  const store = new SqliteStore({ path: join(dataDir, 'store.sqlite'), cacheKiB: 512 * 1024 });
   try {
     const row = store.get('rows', locate(0));
     if (row.kind !== 'found') throw new Error(`the row to copy is ${row.kind}`);
-    // Insert in ring order, the order of the file. In any other order each row would rewrite a different
-    // page.
-    const arcs = Array.from({ length: ARCS }, (): number[] => []);
-    for (let n = 0; n < keys; n++) arcs[Math.floor(locate(n).prefix / (RING_END / ARCS))]?.push(n);
-    for (const arc of arcs) {
+    for (const batch of batchesOf(keys, order)) {
       store.begin();
-      for (const at of arc.map(locate).toSorted((a, b) => a.prefix - b.prefix))
-        store.put('rows', at, row.value);
+      for (const at of batch) store.put('rows', at, row.value);
       store.commit();
       // Ctrl-C is handled only between turns of the event loop.
       await setImmediate();
