@@ -159,6 +159,12 @@ export const nodesSchema = z
           .describe(
             'The last time that this node found a majority of the replicas of some vnodes to have lost data, with the nodes that lost it. Atomic keys of those vnodes may have gone back to earlier values.',
           ),
+        backlog: z
+          .int()
+          .optional()
+          .describe(
+            'Present while the node is behind after an absence: the hints and rows that the other nodes have yet to send it. Each other owner sends its own copy of a row.',
+          ),
         natsZone: z
           .string()
           .optional()

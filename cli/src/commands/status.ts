@@ -17,7 +17,7 @@ import { paint, sayWarning, writeData, writeJson } from '../output/terminal.ts';
 import { backupLine, backupWarnings } from '../output/backup-line.ts';
 import { busOutageOf, busSplitWarnings } from '../output/bus-outage.ts';
 import { intentLine } from '../output/intent-line.ts';
-import { jobLines } from '../output/job-lines.ts';
+import { backlogLines, jobLines } from '../output/job-lines.ts';
 import { majorityLossWarnings } from '../output/majority-loss.ts';
 import { reapLine } from '../output/reap-line.ts';
 import { zoneLine } from '../output/zone-line.ts';
@@ -67,6 +67,7 @@ async function showStatus(options: GlobalOptions): Promise<ExitCode> {
         : table +
             adviceLines(cluster, nodes) +
             zoneLine(cluster, nodes) +
+            backlogLines(nodes) +
             jobLines(nodes) +
             intentLine(nodes) +
             backupLine(cluster, Date.now()) +
@@ -280,6 +281,7 @@ function documentOf(cluster: ClusterInfo, nodes: readonly Node[]): object {
       keys: node.keys,
       bytes: node.bytes,
       hints: node.hints,
+      backlog: node.backlog,
       intents: node.intents?.keys === 0 ? undefined : node.intents,
       jobs: node.jobs,
       reaping: node.reaping,

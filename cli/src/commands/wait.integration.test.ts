@@ -32,6 +32,7 @@ test.each([
   ['storage-0 is down', '/v1/cluster/nodes', firstNode({ status: 'down' })],
   ['storage-0 is not ready', '/v1/cluster/nodes', firstNode({ status: 'suspect', ready: false })],
   ['storage-0 is out of disk space', '/v1/cluster/nodes', firstNode({ diskFull: true })],
+  ['storage-0 is catching up', '/v1/cluster/nodes', firstNode({ backlog: 12 })],
   ['data is moving', '/v1/cluster/change', edit<ChangeStatus>((real) => ({ ...real, phase: 'filling' }))],
 ])('wait exits with 6 when the time is up and %s', async (why, at, fault) => {
   proxy.fault = ({ path }) => (path === at ? fault : undefined);

@@ -43,7 +43,7 @@ export function addWait(program: Command): void {
     .command('wait')
     .summary('wait until the cluster is healthy')
     .description(
-      'Wait until every node is up, has all its data, disk space and no lasting alarm, and no data is moving. Standard error shows what is missing. ' +
+      'Wait until every node is up, has caught up, has disk space and no lasting alarm, and no data is moving. Standard error shows what is missing. ' +
         'When the time is up, exits with 6, or with 5 if no coordinator responded.',
     )
     .option('--members <n>', 'also wait until the cluster has exactly this many nodes', parseMembers)
@@ -111,7 +111,8 @@ function shortfallOf(node: NodeInfo): string[] {
   const status = statusOf(node);
   if (status !== 'alive') return [`${node.name} is ${status === 'unready' ? 'not ready' : status}`];
   if (node.state !== 'active') return [`${node.name} is ${node.state}`];
-  return node.diskFull === true ? [`${node.name} is out of disk space`] : [];
+  if (node.diskFull === true) return [`${node.name} is out of disk space`];
+  return node.backlog === undefined ? [] : [`${node.name} is catching up`];
 }
 
 function intentsOn({ name, status, intents }: NodeInfo): string[] {

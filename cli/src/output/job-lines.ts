@@ -1,6 +1,6 @@
 import type { NodeInfo } from '@circlet/client/index.ts';
 import { formatDuration } from './duration.ts';
-import { printable } from './human.ts';
+import { plural, printable } from './human.ts';
 
 /** Returns a line for each kind of background work. Of several nodes, it names the one that will finish last. */
 export function jobLines(nodes: readonly NodeInfo[]): string {
@@ -15,4 +15,14 @@ export function jobLines(nodes: readonly NodeInfo[]): string {
     return `Running ${job.name.replaceAll('_', ' ')} on ${where}: ${Math.floor(job.percent)}%, ${left}.`;
   });
   return lines.map((line) => `${printable(line)}\n`).join('');
+}
+
+/** Returns a line for each node that is back, and still gets the writes that it has missed. */
+export function backlogLines(nodes: readonly NodeInfo[]): string {
+  const lines = nodes.flatMap(({ name, status, backlog }) =>
+    status === 'alive' && backlog !== undefined
+      ? `${printable(name)} is catching up: the other nodes have ${plural(backlog, 'row')} left to send it.\n`
+      : [],
+  );
+  return lines.join('');
 }

@@ -79,6 +79,9 @@ function NodeRow({ node }: { readonly node: Node }): VNode {
         {node.downSince !== undefined && (
           <span title={formatFromNow(node.downSince)}>since {formatTime(node.downSince)}</span>
         )}
+        {node.status === 'alive' && node.backlog !== undefined && (
+          <div class="muted">catching up, {formatCount(node.backlog)} left</div>
+        )}
         {node.jobs?.map((job) => (
           <div key={job.name} class="muted">
             {job.name.replaceAll('_', ' ')} {Math.floor(job.percent)}%

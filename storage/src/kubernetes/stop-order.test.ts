@@ -49,6 +49,7 @@ it.each<[string, Situation]>([
   ['s-0 is down', DOWN],
   ['s-0 is suspect', { members: { 's-0': { status: 'suspect' } } }],
   ['s-3 is refilling', { members: { 's-3': { state: 'refilling' } } }],
+  ['s-3 is catching up', { members: { 's-3': { isCatchingUp: true } } }],
   ['s-1 is not ready', { pods: { 's-1': { isReady: false } } }],
   ['s-1 has no pod', { pods: { 's-1': null } }],
   ['s-1 has no machine', UNPLACED],

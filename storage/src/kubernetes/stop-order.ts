@@ -70,7 +70,8 @@ export class StopOrder {
     const isServing = node !== undefined && servesReads(node) && !isCutOff(set, others);
     if (set !== undefined) this.remember(set, others);
     const obstacles = others.flatMap((member) => {
-      const obstacle = inCluster(member) ?? this.inKubernetes(set, member.name, fails('writable'));
+      const obstacle =
+        inCluster(member) ?? this.inKubernetes(set, member.name, fails('writable')) ?? catchingUp(member);
       return obstacle === undefined ? [] : `${member.name} ${obstacle}`;
     });
     const unplaced = set?.unplaced ?? [];
@@ -177,6 +178,11 @@ function takesTurn(set: SetView | undefined, member: string): boolean {
 function inCluster({ state, status }: MemberHealth): string | undefined {
   if (status !== 'alive') return `is ${status}`;
   return state === 'refilling' ? 'is refilling' : undefined;
+}
+
+/** A node that stops forgets which rows it has yet to send (rule 60). */
+function catchingUp({ isCatchingUp }: MemberHealth): string | undefined {
+  return isCatchingUp ? 'is catching up' : undefined;
 }
 
 function isAhead(pod: PodView, own: PodView): boolean {

@@ -60,6 +60,7 @@ export function nodeStats(view: ClusterView, ring: Ring): NodeStats[] {
             ? null
             : Math.max(0, ...lastReport.hintsHeld.map(({ oldestAgeMs }) => oldestAgeMs)),
       },
+      backlog: backlogOf(view, ring, name),
       intents: reachable && lastReport ? intentsOf(lastReport) : undefined,
       reaping: { rows: lastReport?.reaping.dead ?? null, waitsFor: lastReport?.reaping.waitsFor ?? null },
       version: lastReport?.version ?? null,
@@ -110,6 +111,16 @@ function hintsHeldFor(view: ClusterView, ring: Ring, name: string): number | nul
       hintsHeld.filter(({ target }) => target === name).map(({ keys }) => keys),
     ),
   );
+}
+
+function backlogOf(view: ClusterView, ring: Ring, name: string): number | undefined {
+  const senders = ring.topology.members
+    .map((member) => view.node(member.name))
+    .filter(({ reachable }) => reachable);
+  const backlogs = senders
+    .flatMap(({ lastReport }) => lastReport?.backlogs ?? [])
+    .filter((each) => each.name === name);
+  return backlogs.length === 0 ? undefined : sum(backlogs.map(({ rows }) => rows));
 }
 
 function sum(numbers: readonly number[]): number {
