@@ -402,6 +402,7 @@ export function kindsOf(any: Ingredients): Kinds {
       ...range,
       full: fc.boolean(),
       hashes: fc.array(bytesOf(8), { maxLength: 16 }),
+      readsInSlices: orAbsent(fc.boolean()),
     }),
     treeRows: fc.record({
       kind: fc.constant('treeRows'),

@@ -168,7 +168,7 @@ describe('the wire protocol', () => {
       topologyLayout,
     ];
     expect(sha256(...layouts), WHAT_TO_DO).toBe(
-      '1f9fd503b87556ca6f65b080b8cd2c72c33d12345a9ff619b0a8b9cefacb1a85',
+      'c6d07cd39bf3966475b1edcb08d44018dbdb5b8ae076853421397dd221c91a53',
     );
   });
 

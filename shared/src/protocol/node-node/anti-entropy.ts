@@ -34,7 +34,10 @@ export const ROWS_LISTED_MAX = 32;
 const ROWS_REQUESTED_MAX = 4096;
 
 export const treeRoots = struct({ roots: list(struct({ vnode: varint, hash: id(16) }), VNODES_MAX) });
-export const treeNodes = struct({ ...range, hashes: list(id(8), FANOUT) });
+export const treeNodes = withTail(struct({ ...range, hashes: list(id(8), FANOUT) }), {
+  /** Set at level 0 by all releases after 0.5.0 (rule 61). */
+  readsInSlices: { tag: 192, schema: bool },
+});
 export const treeRows = struct({
   ...range,
   /**

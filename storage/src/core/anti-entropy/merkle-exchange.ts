@@ -270,7 +270,9 @@ export class MerkleExchange {
     this.lastActiveMs.set(vnode, cycle.now.monoMs);
     const range = { vnode, level, index };
     if (message.kind === 'treeNodes') {
-      this.descend(cycle, peer, range, message);
+      // Given our leaves' hashes, 0.5.0 would read sixteen leaves in one event. In its own rounds, we set the pace.
+      const wouldStall = level === 0 && !message.readsInSlices && !message.full && this.hasLargeLeaves(vnode);
+      if (!wouldStall) this.descend(cycle, peer, range, message);
     } else if (!message.full || message.rows.length > 0) {
       const theirs = new Map(message.rows.map(({ offset, ...listed }) => [offset, listed]));
       this.add({
@@ -309,9 +311,7 @@ export class MerkleExchange {
     { peer, range, children }: HashTask,
     { hashes, full }: TreeNodes,
   ): void {
-    // Where some leaves are empty, the others have few rows, and reading them costs less than another round.
-    const areLargeLeaves =
-      range.level + 1 === TREE_DEPTH && this.trees.rowsAtLeast(wholeVnode(range.vnode)) >= LEAVES;
+    const areLargeLeaves = range.level + 1 === TREE_DEPTH && this.hasLargeLeaves(range.vnode);
     children.forEach((ours, index) => {
       const child = childOf(range, index);
       const theirs = hashes[index] ?? EMPTY_SHORT_HASH;
@@ -326,6 +326,11 @@ export class MerkleExchange {
       if (!full) this.onDifference(cycle, peer, child, ours, isEmptyThere);
       else if (!isEmptyThere) this.inquire(cycle, peer, child, ours);
     });
+  }
+
+  /** Where some leaves are empty, the others have few rows, and reading them costs less than another round. */
+  private hasLargeLeaves(vnode: number): boolean {
+    return this.trees.rowsAtLeast(wholeVnode(vnode)) >= LEAVES;
   }
 
   /** Prompts a peer with a full disk to list a range, or to send all of it if this node has nothing there. */
@@ -422,7 +427,14 @@ export class MerkleExchange {
     const { peer, range, children, theirs } = task;
     if (theirs !== undefined) return this.compareChildren(cycle, task, theirs);
     const full = !this.store.hasRoomFor('copies');
-    this.send(cycle, peer, { kind: 'treeNodes', ...range, full, hashes: children.map(shortHash) });
+    const readsInSlices = range.level === 0 || undefined;
+    this.send(cycle, peer, {
+      kind: 'treeNodes',
+      ...range,
+      full,
+      hashes: children.map(shortHash),
+      readsInSlices,
+    });
   }
 
   // ---- rows ----
