@@ -25,6 +25,7 @@ const OTHERS = [
   'cut',
   'trees',
   'usage',
+  'row_count',
   'stamps',
   'folded',
   'disk_marks',

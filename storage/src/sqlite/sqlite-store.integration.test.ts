@@ -6,6 +6,7 @@ import { assert } from '@circlet/shared/assert.ts';
 import { temporaryFolder } from '@circlet/shared/testing/temporary-folder.ts';
 import { describe, expect, it } from 'vitest';
 import { fill, firstWrongLeaf, keysOf } from '../../testing/rows.ts';
+import { writeTrees } from '../core/store/trees-record.ts';
 import { Trees } from '../core/anti-entropy/trees.ts';
 import { at, bytes, conforms, everything, got, put, inTransaction } from '../../testing/store-conformance.ts';
 import type { Locator, Store, Table } from '../core/store/store.ts';
@@ -238,6 +239,46 @@ it('a large store counts its rows correctly in the background while it is being 
   again.countMoreRows();
   expect(again.count('rows')).toBe(2_374);
   again.close();
+});
+
+describe('the count of rows after a clean stop', () => {
+  function stopped(): string {
+    const path = freshPath();
+    const store = open(path);
+    fill(store, keysOf(2_500));
+    saveTrees(store);
+    store.close();
+    return path;
+  }
+
+  function saveTrees(store: SqliteStore): void {
+    const trees = new Trees(store, 1);
+    while (!trees.isComplete) trees.build(1_000);
+    inTransaction(store, () => trees.save());
+  }
+
+  it('a large store knows its count at once', () => {
+    const store = open(stopped());
+    expect(store.count('rows')).toBe(2_500);
+    expect(store.countMoreRows()).toBe(false);
+    store.close();
+  });
+
+  it.each([
+    ['a crash', false],
+    ['the stop of an earlier release', true],
+  ])('a store counts again after a write and %s', (_, savesTrees) => {
+    const path = stopped();
+    const store = open(path);
+    inTransaction(store, () => writeTrees(store, new Uint8Array(0)));
+    fill(store, keysOf(2_501));
+    if (savesTrees) saveTrees(store);
+    store.close(true);
+    const again = open(path);
+    again.countMoreRows(1_000);
+    expect(again.count('rows')).toBe(2_501);
+    again.close();
+  });
 });
 
 /** Creates a store, alters its file with `sql`, and returns its path. */

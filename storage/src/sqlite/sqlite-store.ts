@@ -24,6 +24,7 @@ import { dropJournal, rowsInJournal } from './format-6.ts';
 import { IntentTable } from './intent-table.ts';
 import { KeyIndex, type RunSizes } from './key-index.ts';
 import { SlowReads } from './prefetch/slow-reads.ts';
+import { loadCount, saveCount } from './saved-count.ts';
 import { formatOf, FORMATS, isNewStore, markFormat, markStore } from './store-format.ts';
 import { StoreLock } from './store-lock.ts';
 
@@ -122,7 +123,7 @@ export class SqliteStore implements Store {
       this.counts.hints = this.countHints();
       commits.start(isNew, checkpointFrames);
       if (formatOf(this.database) === FORMATS.withJournal) this.emptyJournal(path);
-      this.countMoreRows(COUNTED_ON_OPEN);
+      this.countOnOpen();
     } catch (error) {
       commits?.closeSideFiles();
       this.database.close();
@@ -130,6 +131,21 @@ export class SqliteStore implements Store {
       this.lock?.release();
       throw toOpenError(path, quotaAsFull(error, this.file));
     }
+  }
+
+  /** A small store is always counted afresh, because only an exact count can show that it is empty. */
+  private countOnOpen(): void {
+    this.countMoreRows(COUNTED_ON_OPEN);
+    const saved = this.countedTo === RING_END ? undefined : loadCount(this);
+    if (saved === undefined) return;
+    this.counts.rows = saved.rows;
+    this.countedTo = saved.to;
+    this.begin();
+  }
+
+  private commitCount(): void {
+    saveCount(this, { rows: this.counts.rows, to: this.countedTo });
+    this.commit();
   }
 
   /** Migrates a store of format 6. After a crash, it copies the same rows again. */
@@ -331,6 +347,7 @@ export class SqliteStore implements Store {
   close(isAsItIs = false): void {
     if (this.isWriting) this.rollback();
     try {
+      if (!isAsItIs && this.counts.rows > COUNTED_ON_OPEN) this.unlessFull(() => this.commitCount());
       if (!isAsItIs && this.bytes() <= BYTES_FINISHED_ON_CLOSE) this.unlessFull(() => this.finishNames());
     } finally {
       this.commits.close();
@@ -378,7 +395,7 @@ export class SqliteStore implements Store {
 
   /**
    * Counts the next slice of the rows that existed when the store was opened, and returns false once all are
-   * counted. Counting a large store at once would take minutes. Keys that share a prefix count as one row, so
+   * counted. Counting a large store at once would take hours. Keys that share a prefix count as one row, so
    * the count can be low by about n^2 / 2^53. Must not be called inside a commit group.
    */
   countMoreRows(rows = COUNTED_PER_SLICE): boolean {
