@@ -6,6 +6,7 @@ import { locate } from '../hints/hint-ledger.ts';
 import { MemoryStore } from '../store/memory-store.ts';
 import { DIGEST_KEY } from '../../../testing/one-key.ts';
 import { keysOwnedBy, ringOf, topologyOf } from '../../../testing/ring.ts';
+import { fill, keysOf } from '../../../testing/rows.ts';
 import { NO_HINT_FIELDS } from '../replica/replica.ts';
 import { stateFields } from '../store/row.ts';
 import { Pruner } from './pruner.ts';
@@ -24,4 +25,21 @@ it('a node prunes only the vnodes of the last round, since it may have restored 
   };
   expect(isPruned(9)).toBe(true);
   expect(isPruned(5)).toBe(false);
+});
+
+it('a pass goes on after a restart, unless a later round has ended', () => {
+  const store = new MemoryStore();
+  fill(store, keysOf(12_000));
+  const rowsReadAfterStart = (reapEpoch: number) => {
+    const topology = topologyOf(['a', 'b', 'c'], 10);
+    const reaped = { atMs: 0, expiredMs: 5, epochs: topology.owners.map(() => reapEpoch) };
+    const pruner = new Pruner(store);
+    pruner.adopt(new Ring({ ...topology, reaped }, DIGEST_KEY), true);
+    return pruner.runSlice({ rows: 11_000, bytes: Number.POSITIVE_INFINITY }, () => undefined)?.rows;
+  };
+  expect(rowsReadAfterStart(5)).toBe(11_000);
+  expect(rowsReadAfterStart(9)).toBe(11_000);
+  // The last position is read again, because it may hold further rows.
+  expect(rowsReadAfterStart(9)).toBe(1_001);
+  expect(rowsReadAfterStart(9)).toBeUndefined();
 });

@@ -7,7 +7,7 @@ import { Reader, Writer } from '@circlet/shared/codec/bytes.ts';
 import { rangeOf } from '@circlet/shared/merkle/range.ts';
 import type { Ring } from '@circlet/shared/ring/topology.ts';
 import type { Row } from '../store/row.ts';
-import { type Locator, shareUpTo, type Store, valueBytes } from '../store/store.ts';
+import { justBefore, type Locator, shareUpTo, type Store, valueBytes } from '../store/store.ts';
 import type { SliceSize, Work } from '../background/job.ts';
 import { BusyRows } from './busy-rows.ts';
 
@@ -25,6 +25,7 @@ export class Pruner {
   private ring: Ring | undefined;
   /** The last row that the background pass has visited. */
   private cursor: Locator | undefined;
+  private unsavedRows = 0;
   isDone = true;
   /** A refill or anti-entropy waits for the pass, so it takes all the room that requests leave. */
   isUrgent = false;
@@ -51,10 +52,11 @@ export class Pruner {
     if (reaping !== undefined) this.busy = new BusyRows(epoch, ring.vnodes);
     else if (this.busy?.epoch !== ring.lastReapEpoch) this.busy = undefined;
     if (!isNew) return;
-    this.cursor = undefined;
+    const { completed, begun } = passesOf(this.store);
+    this.cursor = begun?.reapEpoch === ring.lastReapEpoch ? justBefore(begun.prefix) : undefined;
     // A node that has been down needs repair.
     this.isUrgent = isStarting;
-    this.isDone = !isMember || ring.lastReapEpoch === lastCompletePass(this.store);
+    this.isDone = !isMember || ring.lastReapEpoch === completed;
   }
 
   /**
@@ -109,11 +111,23 @@ export class Pruner {
     // Copy the key: it is a view into the scan's buffer, which the cursor outlives.
     if (last !== undefined) this.cursor = { prefix: last.prefix, key: last.key.slice() };
     for (const entry of entries) if (entry.kind === 'found') settle(entry.at, entry.value);
+    this.unsavedRows += entries.length;
+    if (last !== undefined && this.unsavedRows >= SAVE_EVERY_ROWS) this.saveProgress(last.prefix);
     if (isAll) {
       this.isDone = true;
       markPassComplete(this.store, this.ring?.lastReapEpoch ?? 0);
     }
     return { rows: entries.length, bytes: valueBytes(entries) };
+  }
+
+  /** Lets a restart go on from here. A pass over a large store takes hours, and anti-entropy waits for it. */
+  private saveProgress(prefix: number): void {
+    this.unsavedRows = 0;
+    const writer = new Writer();
+    writer.varint(passesOf(this.store).completed);
+    writer.varint(this.ring?.lastReapEpoch ?? 0);
+    writer.varint(prefix);
+    this.store.writeMeta(META_KEY, writer.finish());
   }
 }
 
@@ -129,13 +143,22 @@ export function markPassComplete(store: Store, reapEpoch: number): void {
   store.writeMeta(META_KEY, writer.finish());
 }
 
-/**
- * Returns the reap epoch of the last completed pass. A corrupt record is harmless: it only causes another
- * pass.
- */
-function lastCompletePass(store: Store): number {
-  const record = store.readDerived(META_KEY);
-  return record === undefined || record.length === 0 ? 0 : new Reader(record).varint();
+interface Passes {
+  /** The reap epoch of the last completed pass. Earlier releases read only this. */
+  readonly completed: number;
+  /** A later pass, which has pruned the rows below `prefix`. */
+  readonly begun?: { readonly reapEpoch: number; readonly prefix: number };
 }
 
+/** A corrupt record is harmless: it only causes another pass. */
+function passesOf(store: Store): Passes {
+  const record = store.readDerived(META_KEY);
+  if (record === undefined || record.length === 0) return { completed: 0 };
+  const reader = new Reader(record);
+  const completed = reader.varint();
+  if (reader.left === 0) return { completed };
+  return { completed, begun: { reapEpoch: reader.varint(), prefix: reader.varint() } };
+}
+
+const SAVE_EVERY_ROWS = 10_000;
 const META_KEY = 'folded';
