@@ -778,15 +778,15 @@ export const MUTANTS: readonly Mutant[] = [
     name: 'tree-misses-writes',
     breaks: 'I3: writing a row does not update the Merkle tree',
     file: TREES,
-    from: 'this.toggle(at.prefix, xor(oldHash, newHash));',
+    from: 'this.toggle(at, xor(oldHash, newHash));',
     to: '',
   },
   {
     name: 'tree-keeps-what-was',
     breaks: 'I3: the old hash of a row stays in the Merkle tree beside the new one',
     file: TREES,
-    from: 'this.toggle(at.prefix, xor(oldHash, newHash));',
-    to: 'this.toggle(at.prefix, newHash);',
+    from: 'this.toggle(at, xor(oldHash, newHash));',
+    to: 'this.toggle(at, newHash);',
   },
   {
     name: 'tree-counts-twice',
@@ -806,8 +806,27 @@ export const MUTANTS: readonly Mutant[] = [
     name: 'replaced-rows-uncounted',
     breaks: 'I3: the old hash of a corrupt row stays in the tree beside its replacement',
     file: TREES,
-    from: 'if (this.isCounted(at)) this.recount(rangeOf(at.prefix, TREE_DEPTH, this.vnodes));',
+    from: 'this.stale.add(leaf);',
     to: '',
+  },
+  {
+    name: 'trees-built-at-once',
+    breaks: 'bounded: the build of the trees ignores the rows of its slice',
+    file: TREES,
+    from: 'entries: limit,',
+    to: 'entries: 2 ** 31,',
+  },
+  {
+    name: 'recount-misses-writes',
+    breaks: 'I3: the recount of a leaf loses a write behind its cursor',
+    file: TREES,
+    from: 'recount.sum = xor(recount.sum, row);',
+    to: 'return;',
+    killedBy: {
+      file: 'storage/src/core/anti-entropy/trees.test.ts',
+      title:
+        'a leaf is right after a recount that writes, further corrupt rows and the build interleave with',
+    },
   },
   {
     name: 'replaced-rows-keep-counts',

@@ -9,7 +9,6 @@ import type { EventLog } from '@circlet/shared/diagnostics/event-log.ts';
 import type { Address } from '@circlet/shared/host/machine.ts';
 import { AntiEntropy, type AntiEntropyOptions, rateLimitsOf } from './anti-entropy/anti-entropy.ts';
 import type { Trees } from './anti-entropy/trees.ts';
-import type { Volume } from './background/budget.ts';
 import type { HostJobs, SliceSize, Work } from './background/job.ts';
 import { JobProgress } from './background/progress.ts';
 import { type JobTable, Runner } from './background/runner.ts';
@@ -59,7 +58,6 @@ export interface NodeOptions
   /** Seeds all random choices of the node. */
   readonly seed: number;
   readonly version: string;
-  readonly volume?: Volume | undefined;
   readonly hostJobs?: HostJobs;
   /** Returns the free space on the store's volume, if it has one. */
   readonly freeBytes?: () => number | undefined;
@@ -116,6 +114,7 @@ export class Components {
   hints: HintLedger | undefined;
   sweeper: Sweeper | undefined;
   usage: Usage | undefined;
+  trees: Trees | undefined;
   /** Defined exactly while the topology names this node with this disk. */
   reconfiguration: Reconfiguration | undefined;
   private readonly cycle: Cycle;
@@ -151,7 +150,7 @@ export class Components {
     this.changes = new ChangeServer(options, runner);
     const pruner = (this.pruner = new Pruner(store, options.receiptMs));
     const replicas = (this.replicas = new Replicas(options, pruner, this.changes));
-    this.intents = new Intents(cycle, store, replicas, this.coordinators);
+    this.intents = new Intents(cycle, store, replicas, this.coordinators, runner);
     this.majorityLoss = new MajorityLossAlarm(name, store, replicas);
     this.diskMarks = new DiskMarks(options, replicas, this.gossip, this.markWait);
     this.handoff = new HintExchange(store, replicas, runner, Math.floor(random() * 2 ** 40));
@@ -223,6 +222,7 @@ export class Components {
     if (this.hints === undefined) this.hints = new HintLedger(name, store, ring);
     else this.hints.adopt(ring);
     const trees = this.antiEntropy.adopt(ring);
+    this.trees = trees;
     const usage = (this.usage = Usage.adopt(this.usage, store, trees, ring, cycle.now.wallMs));
     this.repairer.adopt(ring);
     this.scrubber.adopt(ring, trees, usage, (at, row) => {
@@ -320,7 +320,8 @@ export class Components {
   }
 
   get reapCondition(): ReapCondition {
-    const isSettled = this.readiness.ready && this.antiEntropy.areTreesBuilt && this.pruner.isDone;
+    const areTreesRight = this.antiEntropy.areTreesBuilt && this.trees?.hasStaleLeaves === false;
+    const isSettled = this.readiness.ready && areTreesRight && this.pruner.isDone;
     const { isHolding: isBackingUp } = this.backupBarrier;
     return { isSettled, isBackingUp, hints: this.hints?.held ?? 0, dead: this.scrubber.reapableRows };
   }

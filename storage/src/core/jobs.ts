@@ -80,6 +80,12 @@ export const JOBS: Readonly<Record<JobName, Job>> = {
   hint_merge: { rows: 'scattered', isWriting: true, restoresCopies: true, mustKeepUp: true },
 
   // Repair. The scrub reads rows in order, but looks each one up in the key index.
+  leaf_recount: {
+    rows: 'in order',
+    restoresCopies: true,
+    isDue: (node) => node.trees?.hasStaleLeaves === true,
+    run: (node, _cycle, size) => node.trees?.recountStale(size),
+  },
   tree_build: {
     rows: 'in order',
     restoresCopies: true,
@@ -102,6 +108,9 @@ export const JOBS: Readonly<Record<JobName, Job>> = {
   urgent_prune: { ...pruning(true), restoresCopies: true },
   // Each slice waits for the other owners, so small slices would fall behind the writes on a saturated node.
   sweep: { rows: 'in order', rowsMin: 64, mustKeepUp: true },
+
+  // Abandoned transactions. Their keys stay locked until the sweep or a request meets them.
+  intent_sweep: { rows: 'scattered', rowsMin: 8, mustKeepUp: true },
 
   // Reads for clients and operators.
   watch_scan: { rows: 'scattered' },

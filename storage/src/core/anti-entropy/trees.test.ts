@@ -35,13 +35,11 @@ class Rows {
     this.trees = new Trees(store, VNODES);
   }
 
-  write(at: number, n: number | undefined): void {
-    const key = KEYS[at] as Uint8Array;
-    const where = locate(key);
+  write(at: number, n: number | undefined, where = locate(KEYS[at] as Uint8Array)): void {
     const before = this.rowAt(where);
     this.store.begin();
     if (n === undefined) this.store.delete('rows', where);
-    else putRow(this.store, key, stateWith(n));
+    else putRow(this.store, where.key, stateWith(n), where);
     this.trees.changed(where, before, this.rowAt(where));
     this.store.commit();
   }
@@ -123,7 +121,7 @@ describe('Merkle trees', () => {
     expect(firstWrongLeaf(store, trees, VNODES)).toBeUndefined();
   });
 
-  it('overwriting a corrupt row leaves its leaf correct', () => {
+  it('a vnode with a stale leaf does not count as built, and a stop saves it corrected', () => {
     const store = new MemoryStore();
     fill(store, KEYS.slice(0, 3));
     const at = locate(KEYS[1] as Uint8Array);
@@ -134,7 +132,40 @@ describe('Merkle trees', () => {
     putRow(store, KEYS[1] as Uint8Array, stateWith(2));
     rows.trees.replaced(at);
     store.commit();
-    expect(firstWrongLeaf(store, rows.trees, VNODES)).toBeUndefined();
+    expect(rows.trees.isBuilt(vnodeOf(positionOf(at.key), VNODES))).toBe(false);
+    rows.trees.save();
+    expect(firstWrongLeaf(store, new Trees(store, VNODES), VNODES)).toBeUndefined();
+  });
+
+  it('a leaf is right after a recount that writes, further corrupt rows and the build interleave with', () => {
+    const step = fc.record({
+      does: fc.constantFrom('write', 'replace', 'recount', 'build'),
+      i: fc.nat({ max: 7 }),
+      n: fc.nat({ max: 5 }),
+    });
+    const place = (i: number): Locator => ({ prefix: i, key: KEYS[i] as Uint8Array });
+    fc.assert(
+      fc.property(fc.array(step, { minLength: 30, maxLength: 60 }), (steps) => {
+        const rows = new Rows();
+        const { store, trees } = rows;
+        for (let i = 0; i < 8; i++) rows.write(i, 1, place(i));
+        for (const { does, i, n } of steps) {
+          if (does === 'write') rows.write(i, n === 0 ? undefined : n, place(i));
+          else if (does === 'build') trees.build(1);
+          else if (does === 'recount')
+            expect(trees.recountStale({ rows: 3, bytes: 1e6 }).rows).toBeLessThan(4);
+          else {
+            putRow(store, place(i).key, stateWith(n), place(i));
+            trees.replaced(place(i));
+          }
+        }
+        rows.build();
+        trees.recountStale({ rows: 100, bytes: 1e6 });
+        expect(trees.isBuilt(0)).toBe(true);
+        expect(firstWrongLeaf(store, trees, VNODES)).toBeUndefined();
+      }),
+      runs(300),
+    );
   });
 
   it('two stores have equal roots exactly when they have equal rows', () => {

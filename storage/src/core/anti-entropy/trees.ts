@@ -2,12 +2,28 @@ import { DecodeError, latin1, Reader, Writer } from '@circlet/shared/codec/bytes
 import { type Infer, id, list, struct, varint } from '@circlet/shared/codec/schema.ts';
 import type { Words128 } from '@circlet/shared/hash/md5.ts';
 import { isEmptyHash, EMPTY_HASH, rowHash, fullHash, xor } from '@circlet/shared/merkle/hash.ts';
-import { prefixesOf, type Range, rangeOf } from '@circlet/shared/merkle/range.ts';
+import type { Range } from '@circlet/shared/merkle/range.ts';
 import { LEAVES, MerkleTree, TREE_DEPTH } from '@circlet/shared/merkle/tree.ts';
 import { VNODES_MAX } from '@circlet/shared/ring/position.ts';
+import type { SliceSize } from '../background/job.ts';
 import { decodeRow, type Row } from '../store/row.ts';
-import { type Entry, justBefore, type Locator, RING_END, shareUpTo, type Store } from '../store/store.ts';
+import {
+  type Entry,
+  justBefore,
+  type Locator,
+  RING_END,
+  shareUpTo,
+  type Store,
+  valueBytes,
+} from '../store/store.ts';
 import { readTrees, writeTrees } from '../store/trees-record.ts';
+
+/** A leaf that is being read again. Like a tree during the build, `sum` follows the writes behind the cursor. */
+interface Recount {
+  cursor: Locator | undefined;
+  sum: Words128;
+  hasCorrupt: boolean;
+}
 
 /**
  * The in-memory Merkle trees of all vnodes. Every row write updates them in the same cycle.
@@ -17,7 +33,8 @@ import { readTrees, writeTrees } from '../store/trees-record.ts';
  * build.
  *
  * A row that fails its checksum counts as absent, so a peer sees it as missing. A row that becomes corrupt
- * later keeps its old hash until a read or the scrub finds it.
+ * later keeps its old hash until a read or the scrub finds it. Its leaf is then recounted in slices, because a leaf
+ * of a large store has thousands of rows.
  */
 export class Trees {
   private readonly store: Store;
@@ -26,6 +43,10 @@ export class Trees {
   /** The build cursor: the trees include every row up to here. */
   private built: Locator | undefined;
   isComplete = false;
+  /** By {@link leafOf}. */
+  private readonly recounts = new Map<number, Recount>();
+  /** The leaves whose hashes are known to be wrong until their recounts end. */
+  private readonly stale = new Set<number>();
   /** The state of the copy saved in the store. It is `current` until the next row write. */
   private record: 'none' | 'current' | 'unusable' = 'none';
 
@@ -39,8 +60,18 @@ export class Trees {
     return this.isComplete ? undefined : shareUpTo(this.built);
   }
 
-  /** Returns whether the tree includes all rows of the vnode. A vnode is not compared before that. */
+  get hasStaleLeaves(): boolean {
+    return this.stale.size > 0;
+  }
+
+  /** Returns whether the tree has all rows of the vnode, and no stale leaf. Otherwise the vnode is not compared. */
   isBuilt(vnode: number): boolean {
+    for (const leaf of this.stale) if (Math.floor(leaf / LEAVES) === vnode) return false;
+    return this.hasPassed(vnode);
+  }
+
+  /** Returns whether the build has read all rows of the vnode. */
+  hasPassed(vnode: number): boolean {
     return this.isComplete || (this.built !== undefined && this.built.prefix >= this.endOf(vnode));
   }
 
@@ -60,31 +91,82 @@ export class Trees {
     if (!this.isCounted(at)) return;
     const oldHash = before === undefined ? EMPTY_HASH : rowHash(at.prefix, before.digest);
     const newHash = after === undefined ? EMPTY_HASH : rowHash(at.prefix, after.digest);
-    this.toggle(at.prefix, xor(oldHash, newHash));
+    this.toggle(at, xor(oldHash, newHash));
   }
 
-  /** Applies the overwrite of an unreadable row. Its old hash is unknown, so the leaf is recomputed. */
+  /** Applies the overwrite of an unreadable row. Its old hash is unknown, so the leaf is stale. */
   replaced(at: Locator): void {
     this.invalidateSaved();
-    if (this.isCounted(at)) this.recount(rangeOf(at.prefix, TREE_DEPTH, this.vnodes));
+    if (!this.isCounted(at)) return;
+    const leaf = this.leafOf(at.prefix);
+    this.stale.add(leaf);
+    this.beginRecount(leaf);
+  }
+
+  /** Returns the number of a position's leaf, counted across the whole ring. */
+  leafOf(prefix: number): number {
+    return Math.floor(prefix / this.leafWidth);
+  }
+
+  /** Begins a leaf's recount, or begins it again. The caller drives it with {@link recount}. */
+  beginRecount(leaf: number): void {
+    this.recounts.set(leaf, { cursor: undefined, sum: EMPTY_HASH, hasCorrupt: this.stale.has(leaf) });
   }
 
   /**
-   * Recomputes a leaf from its rows. Returns `short` if the hash was wrong and no corrupt row explains that.
+   * Reads the next rows of these leaves. It corrects each leaf that it finishes, and takes it out of the set. `short`
+   * counts those whose hash was wrong although no corrupt row explains that.
    */
-  recount(leaf: Range): 'right' | 'damaged' | 'short' {
-    const [first, end] = prefixesOf(leaf, this.vnodes);
-    let sum = EMPTY_HASH;
-    let hasCorrupt = false;
-    for (const entry of this.store.scan('rows', justBefore(first), ROWS_MAX, end)) {
-      if (!this.isCounted(entry.at)) continue;
-      sum = xor(sum, hashOf(entry));
-      hasCorrupt ||= entry.kind === 'corrupt';
+  recount(leaves: Set<number>, size: SliceSize): { readonly read: SliceSize; readonly short: number } {
+    const read = { rows: 0, bytes: 0 };
+    let short = 0;
+    for (const leaf of leaves) {
+      if (read.rows >= size.rows || read.bytes >= size.bytes) break;
+      const recount = this.recounts.get(leaf);
+      // Another caller may have finished the leaf.
+      if (recount !== undefined) {
+        const { entries, isAll } = this.store.scanWithin(
+          'rows',
+          recount.cursor ?? justBefore(leaf * this.leafWidth),
+          {
+            entries: size.rows - read.rows,
+            bytes: size.bytes - read.bytes,
+            end: (leaf + 1) * this.leafWidth,
+          },
+        );
+        read.rows += Math.max(1, entries.length);
+        read.bytes += valueBytes(entries);
+        this.advance(recount, entries);
+        if (!isAll) break;
+        if (this.correct(leaf, recount.sum) && !recount.hasCorrupt) short++;
+      }
+      leaves.delete(leaf);
     }
-    const difference = xor(sum, this.hash(leaf));
-    if (isEmptyHash(difference)) return 'right';
-    this.toggle(first, difference);
-    return hasCorrupt ? 'damaged' : 'short';
+    return { read, short };
+  }
+
+  recountStale(size: SliceSize): SliceSize {
+    return this.recount(this.stale, size).read;
+  }
+
+  private advance(recount: Recount, entries: readonly Entry[]): void {
+    for (const entry of entries) {
+      if (this.isCounted(entry.at)) recount.sum = xor(recount.sum, hashOf(entry));
+      recount.hasCorrupt ||= entry.kind === 'corrupt';
+    }
+    const last = entries.at(-1)?.at;
+    // Copy the key, which is a view into the scan's buffer.
+    if (last !== undefined) recount.cursor = { prefix: last.prefix, key: last.key.slice() };
+  }
+
+  /** Ends a leaf's recount, and returns whether its hash was wrong. */
+  private correct(leaf: number, sum: Words128): boolean {
+    this.recounts.delete(leaf);
+    this.stale.delete(leaf);
+    const tree = this.tree(Math.floor(leaf / LEAVES));
+    const difference = xor(sum, tree.hash(TREE_DEPTH, leaf % LEAVES));
+    tree.toggle(leaf % LEAVES, difference);
+    return !isEmptyHash(difference);
   }
 
   /** Adds the next rows to the trees, and returns them. */
@@ -94,7 +176,7 @@ export class Trees {
       entries: limit,
       bytes,
     });
-    for (const entry of entries) this.toggle(entry.at.prefix, hashOf(entry));
+    for (const entry of entries) this.toggle(entry.at, hashOf(entry));
     const last = entries.at(-1)?.at;
     // Copy the key, which is a view into the scan's buffer.
     if (!isAll && last !== undefined) this.built = { prefix: last.prefix, key: last.key.slice() };
@@ -105,6 +187,9 @@ export class Trees {
   /** Saves the trees. Call it in the last transaction before a clean stop. */
   save(): void {
     if (!this.isComplete || this.record === 'current') return;
+    // No request waits any more, and without saved trees the next start would read all rows.
+    this.recountStale(RECOUNT_AT_STOP);
+    if (this.hasStaleLeaves) return;
     const writer = new Writer();
     saved.write(writer, { vnodes: this.vnodes, leaves: [...this.leaves()] });
     writeTrees(this.store, writer.finish());
@@ -149,10 +234,16 @@ export class Trees {
     return this.built !== undefined && isUpTo(at, this.built);
   }
 
-  private toggle(prefix: number, row: Words128): void {
+  private toggle(at: Locator, row: Words128): void {
     if (isEmptyHash(row)) return;
-    const { vnode, index } = rangeOf(prefix, TREE_DEPTH, this.vnodes);
-    this.tree(vnode).toggle(index, row);
+    const leaf = this.leafOf(at.prefix);
+    this.tree(Math.floor(leaf / LEAVES)).toggle(leaf % LEAVES, row);
+    const recount = this.recounts.get(leaf);
+    if (recount?.cursor !== undefined && isUpTo(at, recount.cursor)) recount.sum = xor(recount.sum, row);
+  }
+
+  private get leafWidth(): number {
+    return RING_END / this.vnodes / LEAVES;
   }
 
   private tree(vnode: number): MerkleTree {
@@ -199,7 +290,8 @@ export function isUpTo(at: Locator, last: Locator): boolean {
   return at.prefix < last.prefix || (at.prefix === last.prefix && latin1(at.key) <= latin1(last.key));
 }
 
-const ROWS_MAX = 2 ** 31;
+/** A few leaves, which take a few seconds if they are not cached. */
+export const RECOUNT_AT_STOP: SliceSize = { rows: 16_384, bytes: 16 * 2 ** 20 };
 /** This much is read in a fraction of a millisecond. */
 const BUILD_BYTES = 512 * 1024;
 const savedLeaf = struct({ at: varint, hash: id(16) });

@@ -15,12 +15,14 @@ export type JobName =
   | 'cleanup'
   | 'tree_build'
   | 'catch_up'
+  | 'leaf_recount'
   | 'anti_entropy'
   | 'repair_merge'
   | 'scrub'
   | 'prune'
   | 'urgent_prune'
   | 'sweep'
+  | 'intent_sweep'
   | 'key_count'
   | 'watch_scan';
 

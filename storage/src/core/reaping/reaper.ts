@@ -12,7 +12,7 @@ import { type Ring, successorOf, type Topology } from '@circlet/shared/ring/topo
 import type { Trees } from '../anti-entropy/trees.ts';
 import { toPeer, type Cycle } from '../effects.ts';
 import { IN_FLIGHT_MS_MAX } from '../replica/replica.ts';
-import type { Store } from '../store/store.ts';
+import type { ScanLimits, Store } from '../store/store.ts';
 import { compareOwners } from './comparison.ts';
 import type { Pruner } from './pruner.ts';
 import { RoundRecord } from './round-record.ts';
@@ -299,8 +299,8 @@ export class Reaper {
       const hash = trees.hash(wholeVnode(vnode));
       if (!isEmptyHash(hash)) roots.push({ vnode, hash: fullHash(hash) });
     }
-    const hints = this.options.store.scan('hints', undefined, HINTS_MAX);
-    if (hints.length === HINTS_MAX) return undefined;
+    const { entries: hints, isAll } = this.options.store.scanWithin('hints', undefined, HINTS_MAX);
+    if (!isAll) return undefined;
     const hinted = new Set(hints.map(({ at }) => rangeOf(at.prefix, 0, ring.vnodes).vnode));
     return { roots, hinted: [...hinted] };
   }
@@ -334,4 +334,4 @@ export class Reaper {
 const BUSY_WAIT_MS = 3_000;
 const READY_CHECK_TIMEOUT_MS = 5_000;
 const READY_CHECK_RETRY_MS = 10_000;
-const HINTS_MAX = 1_000;
+const HINTS_MAX: ScanLimits = { entries: 1_000, bytes: 8 * 2 ** 20 };

@@ -8,16 +8,15 @@ import type { MessageOf } from '@circlet/shared/protocol/message.ts';
 import { ListOrder } from '@circlet/shared/protocol/coordinator-node/list-order.ts';
 import { isGone, type ListedName } from '@circlet/shared/protocol/coordinator-node/listing.ts';
 import { NO_DIGEST } from '@circlet/shared/protocol/coordinator-node/replica.ts';
-import { isRow, type Replicas } from './replicas.ts';
+import { isRow, type Replicas, type ReplicasOptions } from './replicas.ts';
 import { stateOf } from '../store/row.ts';
-import type { Store } from '../store/store.ts';
 
 /**
  * Builds the reply to a `list` or `browse` request: this owner's keys in a range, in order. Rows are stored in
  * ring order, so the keys come from the store's key index. An index entry whose row is gone is skipped.
  */
 export function listKeys(
-  store: Store,
+  { store, volume }: ReplicasOptions,
   replicas: Replicas,
   vnodes: number,
   request: MessageOf<'list'> | MessageOf<'browse'>,
@@ -30,6 +29,8 @@ export function listKeys(
   let reached = order.first;
   let bytes = 0;
   let live = 0;
+  let rows = 0;
+  const readsMax = (volume?.reads() ?? 0) + DISK_READS_MAX;
   let count = order.hasFolders ? NAMES_AFTER_FOLDER : Math.min(NAMES_MAX, Math.max(1, limit));
   for (let left = NAMES_MAX; left > 0 && !order.isOver(reached); ) {
     const { from, end } = order.rest(reached);
@@ -46,7 +47,9 @@ export function listKeys(
       reached = mayBeLive ? order.afterLive(key) : order.after(key);
       if (mayBeLive) live++;
       if (isRow(row)) bytes += row.state.length;
-      if (bytes >= BYTES_MAX || live >= limit) return { kind: 'listReply', id, names, reached };
+      rows++;
+      const isSlow = rows % DISK_READS_MAX === 0 && (volume?.reads() ?? 0) >= readsMax;
+      if (isSlow || bytes >= BYTES_MAX || live >= limit) return { kind: 'listReply', id, names, reached };
     }
     const last = found[count - 1];
     const scannedTo = last === undefined ? order.last : order.after(last.key);
@@ -96,8 +99,13 @@ const unsure = (key: Uint8Array): ListedName => ({
   expiresAtMs: 0,
 });
 
-/** Bounds the time on the thread that serves requests to between 0.5 and 1 ms. */
+/** Bounds the time on the thread that serves requests to between 0.5 and 1 ms, if the rows are cached. */
 const NAMES_MAX = 100;
+/**
+ * Neighbouring keys lie on different pages, and each read from the volume blocks the thread for about a millisecond.
+ * The count costs a system call and includes read-ahead, so it is taken only after as many rows.
+ */
+const DISK_READS_MAX = 12;
 /** The first scan after a folder is short, because its first key may begin the next folder to skip. */
 const NAMES_AFTER_FOLDER = 4;
 /** Each row is loaded in full, and a hundred rows can take 800 MiB. */

@@ -120,7 +120,7 @@ export class ReplicaServer {
     const { replicas, options } = this;
     const { ring } = replicas;
     if (ring === undefined || replicas.isRefilling) refuse(cycle, from, message, 'not_ready');
-    else cycle.effects.push(send(addressOf(from), listKeys(options.store, replicas, ring.vnodes, message)));
+    else cycle.effects.push(send(addressOf(from), listKeys(options, replicas, ring.vnodes, message)));
   }
 
   /**

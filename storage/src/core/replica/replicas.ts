@@ -10,6 +10,7 @@ import { checkFullKey, type FullKey } from '@circlet/shared/ring/key.ts';
 import { positionOf, prefixOf, vnodeOf } from '@circlet/shared/ring/position.ts';
 import type { Ring } from '@circlet/shared/ring/topology.ts';
 import type { ChangeServer } from '../changes/change-server.ts';
+import type { Volume } from '../background/budget.ts';
 import { log, type Cycle } from '../effects.ts';
 import type { HintLedger, HintLimits } from '../hints/hint-ledger.ts';
 import {
@@ -39,6 +40,7 @@ export interface ReplicasOptions extends HintLimits {
   readonly boot: string;
   readonly clusterKey: SipKey;
   readonly store: Store;
+  readonly volume?: Volume | undefined;
   /** How long an atomic key keeps a receipt. Only tests change it, and alike on all nodes. */
   readonly receiptMs?: number | undefined;
 }

@@ -5,7 +5,7 @@ import { beforeEach, describe, expect, it, vi } from 'vitest';
 import { locate } from '../hints/hint-ledger.ts';
 import { MemoryStore } from '../store/memory-store.ts';
 import { decodeRow } from '../store/row.ts';
-import type { Locator, ScanResult } from '../store/store.ts';
+import { type Locator, RING_END, type ScanResult } from '../store/store.ts';
 import {
   fill,
   firstWrongLeaf,
@@ -20,6 +20,7 @@ import { Trees } from '../anti-entropy/trees.ts';
 
 /** One vnode, and about twelve rows under each of its leaves. */
 const KEYS = keysOf(3_000).toSorted((a, b) => locate(a).prefix - locate(b).prefix);
+const PREFIXES = KEYS.map((key) => locate(key).prefix);
 const ROWS_PER_SLICE = 5;
 const LEAF = 77;
 const IN_LEAF = KEYS.map(locate).filter(({ prefix }) => rangeOf(prefix, TREE_DEPTH, 1).index === LEAF);
@@ -43,12 +44,12 @@ describe('scrubbing a leaf over several slices', () => {
   function pass(meanwhile = (_step: number) => {}) {
     const suspects = new Set<number>();
     let vanished = 0;
-    for (let step = 0; step <= KEYS.length / ROWS_PER_SLICE; step++) {
+    nowMs += 60_000;
+    for (let step = 0; scrub.quota(1, nowMs) !== undefined; step++) {
       meanwhile(step);
       const found = scrub.runSlice(ROWS_PER_SLICE, { monoMs: nowMs, wallMs: 0 });
       for (const prefix of found.suspects) suspects.add(prefix);
       vanished += found.vanished;
-      nowMs += 1_000;
     }
     return { suspects, vanished };
   }
@@ -93,11 +94,12 @@ describe('scrubbing a leaf over several slices', () => {
     for (const seed of [1, 2, 3, 4, 5]) {
       const prng = new Prng(seed);
       const pick = (below: number) => Math.floor(prng.next() * below);
-      const { vanished } = pass((step) => {
+      const { vanished } = pass(() => {
         const n = pick(4);
         write(pick(KEYS.length), n === 0 ? undefined : 1 + n);
         // Write near the cursor, so that the current leaf changes both behind and ahead of it.
-        const near = step * ROWS_PER_SLICE - 10 + pick(20);
+        const near =
+          PREFIXES.findIndex((prefix) => prefix >= (scrub.progress ?? 0) * RING_END) - 10 + pick(20);
         write(Math.min(KEYS.length - 1, Math.max(0, near)), n === 0 ? undefined : 1 + n);
       });
       expect(vanished).toBe(0);
@@ -129,7 +131,9 @@ describe('scrubbing a leaf over several slices', () => {
     store.damage('rows', bad);
     vanish(locate(large[55] as Uint8Array));
     const reads = readsOf(store);
-    const found = [0, 1, 2, 3, 4, 5].map((step) => scrub.runSlice(500, { monoMs: step * 1_000, wallMs: 0 }));
+    const found = [0, 1, 2, 3, 4, 5, 6, 7].map((step) =>
+      scrub.runSlice(500, { monoMs: step * 1_000, wallMs: 0 }),
+    );
     expect(found.flatMap(({ suspects }) => suspects)).toEqual([bad.prefix]);
     expect(found.reduce((sum, { vanished }) => sum + vanished, 0)).toBe(1);
     expect(reads.mostAtOnce).toBeLessThan(1_200_000);

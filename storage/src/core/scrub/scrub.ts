@@ -1,6 +1,6 @@
 import type { Words128 } from '@circlet/shared/hash/md5.ts';
 import { isEmptyHash, EMPTY_HASH, xor } from '@circlet/shared/merkle/hash.ts';
-import { type Range, rangeOf, wholeVnode } from '@circlet/shared/merkle/range.ts';
+import { type Range, wholeVnode } from '@circlet/shared/merkle/range.ts';
 import { LEAVES, TREE_DEPTH } from '@circlet/shared/merkle/tree.ts';
 import type { Now } from '@circlet/shared/host/machine.ts';
 import type { KeyState } from '@circlet/shared/causality/key-state.ts';
@@ -18,12 +18,6 @@ export interface ScrubFindings {
   /** Rows that are missing from the key index, so that listings would omit them. */
   readonly unindexed: readonly Locator[];
   readonly read: SliceSize;
-}
-
-/** The combined hash of the rows of a leaf that were read so far. */
-interface Sum {
-  readonly hash: Words128;
-  readonly hasCorrupt: boolean;
 }
 
 /** Whether a reap round would remove something from a row now. */
@@ -46,7 +40,12 @@ export class Scrub {
   /** The leaf to read next, numbered across the whole ring. */
   private next = 0;
   /** The sum of that leaf up to the cursor. */
-  private partialSum: Sum = NO_ROWS;
+  private partialSum: Words128 = EMPTY_HASH;
+  /**
+   * The leaves whose sums differed from the trees. A sum taken over several slices proves nothing, because rows may
+   * have been written or corrupted in between. So the pass waits for a recount, which follows the writes.
+   */
+  private readonly doubted = new Set<number>();
   private passBeganMs = Number.NEGATIVE_INFINITY;
   private hasFinishedPass = false;
   /** Rows with something to reap, in the last complete pass and in the current one. */
@@ -82,20 +81,26 @@ export class Scrub {
   }
 
   private isResting(monoMs: number): boolean {
-    return this.cursor === undefined && monoMs - this.passBeganMs < PASS_MS_MIN;
+    return this.cursor === undefined && this.doubted.size === 0 && monoMs - this.passBeganMs < PASS_MS_MIN;
   }
 
   /** The vnodes that the first pass has yet to finish. */
   get unverifiedVnodes(): number {
-    return this.hasFinishedPass ? 0 : this.vnodes - Math.floor(this.next / LEAVES);
+    return this.hasFinishedPass
+      ? Math.min(1, this.doubted.size)
+      : this.vnodes - Math.floor(this.next / LEAVES);
   }
 
   /**
-   * Verifies the next rows, and recomputes leaves that are wrong. Does nothing if the last pass began
+   * Verifies the next rows, or recounts leaves that seem wrong. Does nothing if the last pass began
    * recently.
    */
   runSlice(limit: number, { monoMs, wallMs }: Now, bytes = bytesFor(limit)): ScrubFindings {
     if (this.isResting(monoMs)) return NOTHING_FOUND;
+    if (this.doubted.size > 0) {
+      const { read, short } = this.trees.recount(this.doubted, { rows: limit, bytes });
+      return { ...NOTHING_FOUND, vanished: short, read };
+    }
     if (this.cursor === undefined) this.passBeganMs = monoMs;
     const { entries, isAll } = this.store.scanWithin('rows', this.cursor, { entries: limit, bytes });
     for (const entry of entries)
@@ -106,19 +111,19 @@ export class Scrub {
       this.reapableThisPass = 0;
     }
     const last = isAll ? undefined : entries.at(-1)?.at;
-    const end = last === undefined ? this.leaves : this.leafOf(last.prefix);
+    const end = last === undefined ? this.leaves : this.trees.leafOf(last.prefix);
     const sums = this.sum(entries);
-    const vanished = this.compare(sums, end);
+    this.compare(sums, end);
     // Copy the key, which is a view into the scan's buffer.
     this.cursor = last && { prefix: last.prefix, key: last.key.slice() };
     this.next = last === undefined ? 0 : end;
-    this.partialSum = (last && sums.get(end)) ?? NO_ROWS;
+    this.partialSum = (last && sums.get(end)) ?? EMPTY_HASH;
     // A scan goes from row to row. A lookup also verifies the B-tree path from the root to each row.
     for (const { at } of entries) this.store.get('rows', at);
     const unindexed = entries.filter((entry) => entry.kind === 'found' && !this.store.isIndexed(entry.at));
     return {
       suspects: entries.filter(isSuspect).map(({ at }) => at.prefix),
-      vanished,
+      vanished: 0,
       unindexed: unindexed.map(({ at }) => at),
       read: { rows: entries.length, bytes: valueBytes(entries) },
     };
@@ -129,12 +134,11 @@ export class Scrub {
     this.onRow?.(at, row);
   }
 
-  private sum(entries: readonly Entry[]): ReadonlyMap<number, Sum> {
+  private sum(entries: readonly Entry[]): ReadonlyMap<number, Words128> {
     const sums = new Map([[this.next, this.partialSum]]);
     for (const entry of entries) {
-      const leaf = this.leafOf(entry.at.prefix);
-      const { hash, hasCorrupt } = sums.get(leaf) ?? NO_ROWS;
-      sums.set(leaf, { hash: xor(hash, hashOf(entry)), hasCorrupt: hasCorrupt || entry.kind === 'corrupt' });
+      const leaf = this.trees.leafOf(entry.at.prefix);
+      sums.set(leaf, xor(sums.get(leaf) ?? EMPTY_HASH, hashOf(entry)));
     }
     return sums;
   }
@@ -143,36 +147,26 @@ export class Scrub {
    * Compares the leaves from `next` up to `end` with the trees. It goes by vnode, because most vnodes match
    * as a whole.
    */
-  private compare(sums: ReadonlyMap<number, Sum>, end: number): number {
+  private compare(sums: ReadonlyMap<number, Words128>, end: number): void {
     const vnodes = new Map<number, Words128>();
-    for (const [leaf, { hash }] of sums) {
+    for (const [leaf, hash] of sums) {
       const vnode = Math.floor(leaf / LEAVES);
       vnodes.set(vnode, xor(vnodes.get(vnode) ?? EMPTY_HASH, hash));
     }
-    let vanished = 0;
     for (let at = this.next; at < end; ) {
       const vnode = Math.floor(at / LEAVES);
       const until = Math.min(end, (vnode + 1) * LEAVES);
       const coversVnode = until - at === LEAVES;
       const difference = xor(vnodes.get(vnode) ?? EMPTY_HASH, this.trees.hash(wholeVnode(vnode)));
-      if (this.trees.isBuilt(vnode) && !(coversVnode && isEmptyHash(difference))) {
+      if (this.trees.hasPassed(vnode) && !(coversVnode && isEmptyHash(difference))) {
         for (let leaf = at; leaf < until; leaf++) {
-          const { hash, hasCorrupt } = sums.get(leaf) ?? NO_ROWS;
-          if (this.isShort(this.leaf(leaf), hash) && !hasCorrupt) vanished++;
+          if (isEmptyHash(xor(sums.get(leaf) ?? EMPTY_HASH, this.trees.hash(this.leaf(leaf))))) continue;
+          this.doubted.add(leaf);
+          this.trees.beginRecount(leaf);
         }
       }
       at = until;
     }
-    return vanished;
-  }
-
-  /**
-   * Returns whether a leaf has lost rows. A sum taken over several slices proves nothing, because rows may
-   * have been written or corrupted in between, so a mismatch is confirmed by recomputing the leaf in this
-   * cycle.
-   */
-  private isShort(leaf: Range, hash: Words128): boolean {
-    return !isEmptyHash(xor(hash, this.trees.hash(leaf))) && this.trees.recount(leaf) === 'short';
   }
 
   private get leaves(): number {
@@ -181,11 +175,6 @@ export class Scrub {
 
   private leaf(at: number): Range {
     return { vnode: Math.floor(at / LEAVES), level: TREE_DEPTH, index: at % LEAVES };
-  }
-
-  private leafOf(prefix: number): number {
-    const { vnode, index } = rangeOf(prefix, TREE_DEPTH, this.vnodes);
-    return vnode * LEAVES + index;
   }
 }
 
@@ -208,4 +197,3 @@ const NOTHING_FOUND: ScrubFindings = {
   unindexed: [],
   read: { rows: 0, bytes: 0 },
 };
-const NO_ROWS: Sum = { hash: EMPTY_HASH, hasCorrupt: false };

@@ -1,6 +1,8 @@
 import { fromLatin1, latin1 } from '@circlet/shared/codec/bytes.ts';
 import { type IntentsHeld, SWEEP_INTENTS_MAX } from '@circlet/shared/protocol/coordinator-node/intents.ts';
 import type { FullKey } from '@circlet/shared/ring/key.ts';
+import type { SliceSize, Work } from '../background/job.ts';
+import type { Runner } from '../background/runner.ts';
 import type { Coordinators } from '../cluster/coordinators.ts';
 import { send, type Cycle } from '../effects.ts';
 import { isRow, type Replicas } from '../replica/replicas.ts';
@@ -11,8 +13,6 @@ import { dropLosers, rowHasIntent } from './intent-rows.ts';
 /** A transaction whose coordinator lives is over long before this. */
 const SWEEP_AFTER_MS = 1_000;
 const SWEEP_AGAIN_MS = 3_000;
-/** Each row is loaded in full, on the thread that serves requests. */
-const SWEEP_BYTES_MAX = 8 * 1024 * 1024;
 
 /**
  * Knows which of this node's rows have an intent, and has a coordinator settle those that stay (rule 55). Every replica
@@ -25,15 +25,17 @@ export class Intents {
   private readonly store: Store;
   private readonly replicas: Replicas;
   private readonly coordinators: Coordinators;
+  private readonly runner: Runner;
   /** By key, oldest first. */
   private readonly rows = new Map<string, { readonly sinceMs: number; dueMs: number }>();
 
   /** `cycle` is always the cycle that the node is handling. */
-  constructor(cycle: Cycle, store: Store, replicas: Replicas, coordinators: Coordinators) {
+  constructor(cycle: Cycle, store: Store, replicas: Replicas, coordinators: Coordinators, runner: Runner) {
     this.cycle = cycle;
     this.store = store;
     this.replicas = replicas;
     this.coordinators = coordinators;
+    this.runner = runner;
   }
 
   start(): void {
@@ -68,15 +70,23 @@ export class Intents {
 
   /** Runs once a second while the node is ready. Keys take turns, so those that cannot be settled hold up no others. */
   sweep(): void {
-    const { cycle, replicas } = this;
-    const { monoMs } = cycle.now;
+    const { monoMs } = this.cycle.now;
     const due = [...this.rows]
       .filter(([, { dueMs }]) => dueMs <= monoMs)
-      .toSorted(([, a], [, b]) => a.dueMs - b.dueMs);
+      .toSorted(([, a], [, b]) => a.dueMs - b.dueMs)
+      .slice(0, SWEEP_INTENTS_MAX);
+    if (due.length > 0)
+      this.runner.repeat(this.cycle, 'intent_sweep', (_cycle, size) => this.sweepNext(due, size));
+  }
+
+  /** Takes the first keys out of `due`, and reads their rows. */
+  private sweepNext(due: [name: string, times: { dueMs: number }][], size: SliceSize): Work | undefined {
+    if (due.length === 0) return undefined;
+    const { cycle, replicas } = this;
     const keys: FullKey[] = [];
-    let bytes = 0;
-    for (const [name, times] of due.slice(0, SWEEP_INTENTS_MAX)) {
-      times.dueMs = monoMs + SWEEP_AGAIN_MS;
+    const work = { rows: 0, bytes: 0 };
+    for (const [name, times] of due) {
+      times.dueMs = cycle.now.monoMs + SWEEP_AGAIN_MS;
       const { at, isWriteReplica } = replicas.place(fromLatin1(name));
       const row = this.check(at);
       // The cleanup after a move drops the row of a key that has gone to other nodes.
@@ -84,10 +94,18 @@ export class Intents {
         if (row !== undefined && !this.store.readOnly) dropLosers(cycle, replicas, at, row);
         keys.push(at.key);
       }
-      bytes += row?.state.length ?? 0;
-      if (bytes >= SWEEP_BYTES_MAX) break;
+      work.rows++;
+      work.bytes += row?.state.length ?? 0;
+      if (work.rows >= size.rows || work.bytes >= size.bytes) break;
     }
-    if (keys.length === 0) return;
+    due.splice(0, work.rows);
+    if (keys.length > 0) this.askToSettle(keys);
+    return work;
+  }
+
+  private askToSettle(keys: readonly FullKey[]): void {
+    const { cycle } = this;
+    const { monoMs } = cycle.now;
     // An earlier coordinator could not settle the hold of a group.
     const name = this.coordinators.pick('groups', monoMs) ?? this.coordinators.pick('transactions', monoMs);
     if (name !== undefined)
