@@ -1,5 +1,7 @@
+import { must } from '@circlet/shared/assert.ts';
 import { equalBytes } from '@circlet/shared/codec/bytes.ts';
 import type { FullKey } from '@circlet/shared/ring/key.ts';
+import type { HostJobs } from '@circlet/storage/core/background/job.ts';
 import { isCut } from '@circlet/storage/core/backup/cut.ts';
 import { decodePiece } from '@circlet/storage/core/backup/pieces.ts';
 import type { Store } from '@circlet/storage/core/store/store.ts';
@@ -24,6 +26,19 @@ export class ClusterBackups {
     this.boots.push(backups);
     this.current.set(name, backups);
     return backups;
+  };
+
+  /** The world's option `hostJobs`, with which the node's runner paces the copy, as in production. */
+  readonly paced = (name: string): HostJobs => {
+    const backups = must(this.current.get(name), 'the backups of the node are open');
+    return {
+      isWaiting: (job) => job === 'backup' && backups.state.status === 'running',
+      grant: (_job, size) => {
+        backups.slice = size;
+        backups.step();
+      },
+      progress: () => undefined,
+    };
   };
 
   isBusy(world: World, node: string): boolean {

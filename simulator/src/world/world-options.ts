@@ -1,5 +1,6 @@
 import type { LogEvent } from '@circlet/shared/host/machine.ts';
 import type { RepairOptions } from '@circlet/storage/core/anti-entropy/anti-entropy.ts';
+import type { HostJobs } from '@circlet/storage/core/background/job.ts';
 import type { Backups } from '@circlet/storage/core/backup/backups.ts';
 import type { StorageEvent } from '@circlet/storage/core/effects.ts';
 import type { Locator, Store, Table } from '@circlet/storage/core/store/store.ts';
@@ -25,6 +26,8 @@ export interface WorldOptions {
   readonly repair?: RepairOptions | undefined;
   /** Returns the backups of a storage node, for each boot. By default it makes none. */
   readonly backups?: (name: string, store: Store) => Backups;
+  /** Returns the jobs to which a node's runner grants slices, for each boot. */
+  readonly hostJobs?: (name: string) => HostJobs;
   readonly siblingsMax?: number;
   /** How long the receipts of atomic keys are kept. Default ten minutes. */
   readonly receiptMs?: number;

@@ -116,7 +116,11 @@ export class LargeStory extends Story {
     );
   }
 
-  /** Returns what was measured since the last call. */
+  get measured(): Measurement {
+    return this.current.measurement;
+  }
+
+  /** Returns what was measured, and begins a new measurement. */
   take(): Measurement {
     const { measurement } = this.current;
     this.current.measurement = new Measurement();

@@ -116,7 +116,7 @@ export class FaultyStore implements Store {
 
   get(table: Table, at: Locator): Lookup {
     this.hasReadUnsynced ||= this.unsynced?.writes.some((write) => write.at.prefix === at.prefix) === true;
-    this.event?.use.gets.push({ table, at });
+    this.event?.use.addGet(table, at);
     const value = this.fillerOf(table)?.valueAt(at);
     if (value !== undefined) return { kind: 'found', value };
     const lookup = this.engine.get(table, at);
@@ -148,7 +148,7 @@ export class FaultyStore implements Store {
     const { entries, isAll } =
       this.fillerOf(table)?.scanWithin(this.engine, after, limits) ??
       this.engine.scanWithin(table, after, limits);
-    this.event?.use.scans.push({ table, after, limits, entries });
+    this.event?.use.addScan({ table, after, limits, entries });
     return { entries: this.markCorrupt(table, entries), isAll };
   }
 

@@ -41,6 +41,8 @@ export class Hardware {
   private readonly pages: number;
   private reads = 0;
   private writes = 0;
+  /** The reads that have blocked the current event. */
+  private coldReads = 0;
   private chargedOperations = 0;
   /** When the volume will have finished the charged operations. */
   private idleAtMs = 0;
@@ -53,23 +55,25 @@ export class Hardware {
     this.volume = { iops: options.iops, reads: () => this.reads, writes: () => this.writes };
   }
 
-  /**
-   * Charges one event, and returns how many reads blocked the thread. The row of a request is `prefetched`, so it
-   * takes only an operation of the volume.
-   */
-  charge({ gets, scans, writes }: StoreUse, prefetched: Locator | undefined): number {
-    let cpuMs = prefetched === undefined ? CPU_MS.event : CPU_MS.request;
-    cpuMs += gets.length * CPU_MS.get + writes.length * CPU_MS.write;
-    if (prefetched !== undefined) this.load(prefetched);
-    const readsBefore = this.reads;
-    for (const { table, at } of gets) if (table === 'rows') this.load(at);
-    for (const { table, entries } of scans) {
-      cpuMs += CPU_MS.scan + entries.length * CPU_MS.scanned;
-      if (table === 'rows') for (const { at } of entries) this.load(at);
-    }
+  /** Reads a row on the thread. */
+  read(at: Locator): void {
+    if (this.load(at)) this.coldReads++;
+  }
+
+  /** Reads the row of a request on another thread, which takes only an operation of the volume. */
+  prefetch(at: Locator): void {
+    this.load(at);
+  }
+
+  /** Charges one event, and returns how many of its reads blocked the thread. */
+  endEvent({ gets, scans, writes }: StoreUse, isRequest: boolean): number {
+    let cpuMs = isRequest ? CPU_MS.request : CPU_MS.event;
+    cpuMs += gets * CPU_MS.get + writes.length * CPU_MS.write;
+    for (const { entries } of scans) cpuMs += CPU_MS.scan + entries.length * CPU_MS.scanned;
     for (const { table, at } of writes)
       this.dirty.add(table === 'rows' ? pageOf(at, this.pages) : -1 - pageOf(at, HINT_PAGES));
-    const coldReads = this.reads - readsBefore;
+    const { coldReads } = this;
+    this.coldReads = 0;
     this.spentMs += cpuMs / this.options.core + coldReads * this.options.readMs;
     return coldReads;
   }
@@ -90,14 +94,16 @@ export class Hardware {
     return operations === 0 ? threadMs : Math.max(threadMs, this.idleAtMs - nowMs);
   }
 
-  private load(at: Locator): void {
+  /** Returns whether the row's page had to come from the volume. */
+  private load(at: Locator): boolean {
     const page = pageOf(at, this.pages);
     const { newer, older } = this.cache;
-    if (this.options.readMs === 0 || newer.has(page) || older.has(page)) return;
+    if (this.options.readMs === 0 || newer.has(page) || older.has(page)) return false;
     this.reads++;
     newer.add(page);
     if (2 * newer.size > Math.min(CACHED_PAGES_MAX, this.pages * CACHED_SHARE))
       this.cache = { newer: new Set(), older: newer };
+    return true;
   }
 }
 

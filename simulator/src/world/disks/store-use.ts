@@ -9,9 +9,24 @@ export interface Scan {
 
 /** What one event of a node has done with its store. */
 export class StoreUse {
-  readonly gets: { readonly table: Table; readonly at: Locator }[] = [];
+  gets = 0;
   readonly writes: { readonly table: Table; readonly at: Locator }[] = [];
   readonly scans: Scan[] = [];
   /** The keys that it has read from the key index and the index of intents. */
   indexKeys = 0;
+  private readonly onRowRead: ((at: Locator) => void) | undefined;
+
+  constructor(onRowRead?: (at: Locator) => void) {
+    this.onRowRead = onRowRead;
+  }
+
+  addGet(table: Table, at: Locator): void {
+    this.gets++;
+    if (table === 'rows') this.onRowRead?.(at);
+  }
+
+  addScan(scan: Scan): void {
+    this.scans.push(scan);
+    if (scan.table === 'rows') for (const { at } of scan.entries) this.onRowRead?.(at);
+  }
 }

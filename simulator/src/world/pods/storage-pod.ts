@@ -122,6 +122,7 @@ export class StoragePod extends Pod {
         joins: options.joins?.(name) ?? { zone: 'default', weight: 1 },
         repair: options.repair,
         backups,
+        ...(options.hostJobs && { hostJobs: options.hostJobs(name) }),
         ...(this.hardware && { volume: this.hardware.volume }),
         receiptMs: options.receiptMs,
         journalKeysMax: options.journalKeysMax,
@@ -161,13 +162,15 @@ export class StoragePod extends Pod {
         return node.mutations;
       },
       handle: (event, now) => {
-        const use = new StoreUse();
+        const use = new StoreUse(hardware && ((at) => hardware.read(at)));
+        const prefetched = hardware && prefetchedFor(event);
+        if (prefetched !== undefined) hardware?.prefetch(prefetched);
         store.event = { use, filler };
         try {
           return node.handle(event, now);
         } finally {
           store.event = undefined;
-          const blockingReads = hardware?.charge(use, prefetchedFor(event)) ?? 0;
+          const blockingReads = hardware?.endEvent(use, prefetched !== undefined) ?? 0;
           process.busyMs = hardware?.spentMs ?? 0;
           options.costs?.handled(this.id, event, use, blockingReads);
         }
