@@ -6,6 +6,7 @@ import { type KeyState, liveSiblings } from '@circlet/shared/causality/key-state
 import { latin1 } from '@circlet/shared/codec/bytes.ts';
 import { splitKey } from '@circlet/shared/ring/key.ts';
 import { decodeRow, stateOf } from '@circlet/storage/core/store/row.ts';
+import { FILLER_BUCKET } from '../world/disks/filler.ts';
 import type { World } from '../world/world.ts';
 
 /**
@@ -33,7 +34,7 @@ export function miscountOf(world: World, node: string): string | undefined {
     recount.set(name, { name, keys: count.keys + 1, bytes: count.bytes + bytes });
   }
   const has = JSON.stringify([...recount.values()].toSorted((a, b) => (a.name < b.name ? -1 : 1)));
-  const counts = JSON.stringify(page.buckets);
+  const counts = JSON.stringify(page.buckets.filter(({ name }) => name !== FILLER_BUCKET));
   return has === counts ? undefined : `${node} counts ${counts}, but has ${has}`;
 }
 

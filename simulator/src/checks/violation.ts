@@ -28,6 +28,8 @@ export type Invariant =
   | 'bucket'
   /** A node's counts of live keys differ from its rows. */
   | 'usage'
+  /** One event of a node read or wrote without a bound, which would stall a large store. */
+  | 'bounded'
   /** A request got no response or failed without cause, or the cluster did not recover. */
   | 'liveness'
   /** A state machine hit an internal error, or raised an alarm without cause. */

@@ -5,6 +5,7 @@ import { avoidSparesOnly, crashesInSync, oldBackups, strandedHints, themeAt } fr
 import { drawRemovals } from './draw-removals.ts';
 import { changesReplicas, drawFoundingReplicas, drawResizes } from './draw-resizes.ts';
 import { drawLargeCluster, drawZoneOutages } from './draw-zones.ts';
+import { withLargeStores } from './large-stores.ts';
 import { drawLocks } from './locks/draw-locks.ts';
 import type { BucketWorkload, ClientStep, FaultStep, Network, Plan, Shape, Verb } from './plan.ts';
 import { drawTransactions, hasTransactions } from './transactions/draw-transactions.ts';
@@ -17,7 +18,8 @@ import { withWatchers } from './watch/draw-watchers.ts';
  * quiet period, and a little of everything would miss those that need a lot of one thing.
  */
 export function drawPlan(seed: number): Plan {
-  return withWatchers(new Draw(seed ^ 0x3a7c4), drawUnwatchedPlan(seed));
+  const plan = withWatchers(new Draw(seed ^ 0x3a7c4), drawUnwatchedPlan(seed));
+  return withLargeStores(new Draw(seed ^ 0x1a26e), plan);
 }
 
 export function drawUnwatchedPlan(seed: number): Plan {

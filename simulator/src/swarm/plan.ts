@@ -91,6 +91,10 @@ export interface Shape {
   readonly syncMs?: number;
   /** The longest time that a request waits for its row to be read from the disk, while others pass it. */
   readonly coldReadMs?: number;
+  /** With a volume, a node's work takes time, and a read that misses the cache takes `readMs`. */
+  readonly volume?: { readonly iops: number; readonly readMs: number };
+  /** Whether the first key shares its leaf of the Merkle tree with thousands of rows. */
+  readonly hasFullLeaf?: boolean;
   /** Whether the stores merge runs of names, as only larger ones would. */
   readonly mergesNames?: boolean;
   /** How far a wall clock may be from the true time, in milliseconds. */

@@ -6,6 +6,7 @@ import { locate } from '@circlet/storage/core/hints/hint-ledger.ts';
 import { Ticks } from '../checks/atomic/history.ts';
 import { AtomicLedger } from '../checks/atomic/ledger.ts';
 import { Voters } from '../checks/atomic/voters.ts';
+import { unboundedUseOf } from '../checks/bounded-events.ts';
 import { BusWatch, REPLIES } from '../checks/bus-watch.ts';
 import { ChangeReports } from '../checks/change-reports.ts';
 import { KeyLedger } from '../checks/key-ledger.ts';
@@ -26,6 +27,7 @@ import { drawHopMs, drawSkew } from './conditions.ts';
 import type { DiskFaults } from './disk-faults.ts';
 import { Faults } from './faults.ts';
 import { Finale, type FinaleOptions } from './finale.ts';
+import { LargeStores } from './large-stores.ts';
 import type { ClientsOptions, PlanKey } from './operation.ts';
 import type { Outcome } from './outcome.ts';
 import type { Plan } from './plan.ts';
@@ -145,9 +147,11 @@ class Run {
     });
     const { shape } = plan;
     const backups = new ClusterBackups();
+    const large = new LargeStores(shape);
     try {
       story = new Story({
         ...shape,
+        ...large.options,
         ...(shape.hasTransactions && { backups: backups.open }),
         seed: plan.seed,
         disks: (id) => {
@@ -157,7 +161,14 @@ class Run {
         },
         skew: (_, random) => drawSkew(plan, random, this.nowMs()),
         watch,
+        costs: {
+          handled: (pod, event, use) => {
+            const what = unboundedUseOf(event, use);
+            if (what !== undefined) this.blame('bounded', `on ${pod}, ${what}`);
+          },
+        },
       });
+      if (shape.hasFullLeaf === true) large.fillLeafOf(story.world, keyNamed('key-0'));
     } catch (error) {
       this.blame('sound', error instanceof Error ? error.message : String(error));
       this.keys = [];

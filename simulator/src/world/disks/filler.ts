@@ -11,7 +11,8 @@ import {
   type Store,
 } from '@circlet/storage/core/store/store.ts';
 
-export const FILLER_KEY = fullKey(Buffer.from('filler'), Buffer.from('filler'));
+export const FILLER_BUCKET = 'filler';
+const FILLER_KEY = fullKey(Buffer.from(FILLER_BUCKET), Buffer.from('filler'));
 
 /**
  * Rows that a scan makes up as it passes, so that a store stands for millions of rows without their memory. All have
