@@ -91,6 +91,23 @@ it('a reap round and its pruning stall no request', () => {
   expect(world.newest?.reaped).toBeDefined();
 });
 
+it('pruning that outlasts the interval of reap rounds leaves time for anti-entropy', () => {
+  const repair = { reapEveryMs: 1_000, scrubRowsPerSecond: 10 };
+  const story = new LargeStory({
+    vnodes: 1,
+    keys: 200,
+    rowsPerLeaf: 24,
+    readMs: 100,
+    areDeleted: true,
+    repair,
+  });
+  const { world } = story;
+  runUntil(story, () => world.newest?.reaped !== undefined, 200_000);
+  story.take();
+  runUntil(story, () => world.newest?.reaping !== undefined, 400_000);
+  expect(story.take().messages.treeRoots).toBeGreaterThan(30);
+});
+
 it('a sweep stalls no request', () => {
   const story = new LargeStory({ keys: 10_000, ttlSeconds: 1, repair: { scrubRowsPerSecond: 100 } });
   const { world } = story;

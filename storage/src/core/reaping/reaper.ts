@@ -97,6 +97,11 @@ export class Reaper {
    */
   private readyCheck: { readonly sinceMs: number; readonly ready: Map<string, number> } | undefined;
   private nextReadyCheckMs = Number.NEGATIVE_INFINITY;
+  /**
+   * The node passes no ready check until it has rested for as long as it pruned. Anti-entropy waits for the pruning,
+   * which on a large store outlasts the interval between rounds, and so it would never run.
+   */
+  private restSeconds = 0;
 
   constructor(options: ReaperOptions) {
     this.options = options;
@@ -150,6 +155,7 @@ export class Reaper {
     const { name, everyMs } = this.options;
     if (ring === undefined) return undefined;
     this.startedMs ??= cycle.now.monoMs;
+    this.restSeconds = Math.max(0, this.restSeconds + (this.options.pruner.isRunning ? 1 : -1));
     // By now every write that was in flight has ended, and the next round may start.
     if (cycle.now.monoMs - this.roundStartMs > IN_FLIGHT_MS_MAX)
       this.snapshot = this.options.pruner.busy = undefined;
@@ -177,7 +183,7 @@ export class Reaper {
   receive(cycle: Cycle, from: FrameHeader, message: ReapMessage, condition: ReapCondition): void {
     switch (message.kind) {
       case 'reapRequest': {
-        if (condition.isBackingUp) return;
+        if (condition.isBackingUp || this.restSeconds > 0) return;
         this.compareClocks(cycle, message.atMs);
         const response = this.readiness(condition);
         if (response.waitsFor === 'nothing') {
@@ -275,6 +281,7 @@ export class Reaper {
     // Every new epoch restarts the requests in flight, so an abandoned round is retried after 1/24 of the
     // interval (by default an hour) rather than after a minute.
     const minGapMs = Math.max(IN_FLIGHT_MS_MAX, everyMs / 24);
+    if (this.restSeconds > 0) return undefined;
     if (!isDue || quietMs < minGapMs || monoMs < this.nextReadyCheckMs) return undefined;
     this.nextReadyCheckMs = monoMs + READY_CHECK_RETRY_MS;
     const atMs = Math.max(0, Math.floor(wallMs));
