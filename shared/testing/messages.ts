@@ -414,6 +414,7 @@ export function kindsOf(any: Ingredients): Kinds {
     }),
     rowsRequest: fc.record({
       kind: fc.constant('rowsRequest'),
+      areShed: orAbsent(fc.boolean()),
       id,
       prefixes: fc.array(any.number, { maxLength: 4 }),
     }),

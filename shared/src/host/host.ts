@@ -37,6 +37,8 @@ export type HostEvent<Timer> =
   | { readonly kind: 'timer'; readonly timer: Timer }
   /** The bus found no subscriber for messages with these ids. */
   | { readonly kind: 'undelivered'; readonly to: Address; readonly ids: readonly number[] }
+  /** The inbox has refused copies of writes to these keys. */
+  | { readonly kind: 'shed'; readonly keys: readonly Uint8Array[] }
   | { readonly kind: 'bus'; readonly up: boolean }
   /** The process has switched away from a failed bus server, and frames were lost in the switch. */
   | { readonly kind: 'rerouted' }
@@ -206,6 +208,8 @@ export class Host<Event, Timer, Answer> {
     for (let timer = this.timers.pop(now.monoMs); timer !== undefined; timer = this.timers.pop(now.monoMs)) {
       this.inbox.push({ kind: 'timer', timer });
     }
+    const { shedKeys } = this.inbox;
+    if (shedKeys.length > 0) this.inbox.push({ kind: 'shed', keys: shedKeys.splice(0) });
     this.run(this.inbox.takeGroup(now), now);
   }
 

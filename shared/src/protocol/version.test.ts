@@ -168,7 +168,7 @@ describe('the wire protocol', () => {
       topologyLayout,
     ];
     expect(sha256(...layouts), WHAT_TO_DO).toBe(
-      'c6d07cd39bf3966475b1edcb08d44018dbdb5b8ae076853421397dd221c91a53',
+      'a0413797919e2836b2dade8ae904427d313a9e33c12813a39cf81d27fcde78c7',
     );
   });
 

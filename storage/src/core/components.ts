@@ -288,6 +288,7 @@ export class Components {
         intents.check(at);
       },
       requested: (at) => this.antiEntropy.catchUp.onWrite(at),
+      shed: (key) => this.antiEntropy.catchUp.onShed(key),
       suspect: (at, { monoMs }) => repairer.onCorruptRow(at.prefix, monoMs),
     };
   }

@@ -85,6 +85,9 @@ export class StorageNode implements Machine<StorageEvent, StorageEffect>, Cycle 
         readiness.probeSelf();
         this.components.pollMarks();
         break;
+      case 'shed':
+        for (const key of event.keys) antiEntropy.catchUp.onShed(key);
+        break;
       case 'rerouted':
         coordinators.announce(this, 'rerouted');
         break;

@@ -31,7 +31,7 @@ const range = {
 
 /** The most rows whose hashes are listed; a range with more is subdivided. */
 export const ROWS_LISTED_MAX = 32;
-const ROWS_REQUESTED_MAX = 4096;
+export const ROWS_REQUESTED_MAX = 4096;
 
 export const treeRoots = struct({ roots: list(struct({ vnode: varint, hash: id(16) }), VNODES_MAX) });
 export const treeNodes = withTail(struct({ ...range, hashes: list(id(8), FANOUT) }), {
@@ -58,15 +58,21 @@ export const treeRows = struct({
   ),
 });
 
-export const rowsRequest = struct({
-  /**
-   * Non-zero when the sender must know that everything arrived. Each response then carries its page number
-   * and the page count.
-   */
-  id: varint,
-  /** Ring position prefixes. */
-  prefixes: list(varint, ROWS_REQUESTED_MAX),
-});
+export const rowsRequest = withTail(
+  struct({
+    /**
+     * Non-zero when the sender must know that everything arrived. Each response then carries its page number
+     * and the page count.
+     */
+    id: varint,
+    /** Ring position prefixes. */
+    prefixes: list(varint, ROWS_REQUESTED_MAX),
+  }),
+  {
+    /** The sender has shed its copies of writes to these rows, so they join its backlog (rule 60). */
+    areShed: { tag: 192, schema: bool },
+  },
+);
 export const rowsResponse = struct({
   /** The `id` of the request, or 0 for an unrequested push. */
   requestId: varint,

@@ -96,3 +96,18 @@ it('a node gives an earlier release no hashes of large leaves, and is repaired i
   expect(leaves.seen).toBe(0);
   expect(story.ownersAgree()).toBe(true);
 });
+
+it('a node that sheds copies while it catches up in a saturated cluster gets those too, without the trees', () => {
+  const story = new LargeStory({ iops: 200, repair: { everyMs: 1e12 } });
+  const { world } = story;
+  const stopLoad = story.saturate(100);
+  world.stop('n1');
+  world.run(8_000);
+  world.start('n1');
+  world.run(15_000);
+  stopLoad();
+  world.run(30_000);
+  const { written, messages } = story.take();
+  expect(messages.rowsRequest).toBeGreaterThan(0);
+  expect(written.filter((key) => !story.ownersAgree(key))).toHaveLength(0);
+});

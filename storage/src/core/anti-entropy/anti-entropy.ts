@@ -6,12 +6,13 @@ import { isPage, type WireStatePart } from '@circlet/shared/protocol/state-part.
 import type { Ring } from '@circlet/shared/ring/topology.ts';
 import { log, send, toPeer, type Cycle } from '../effects.ts';
 import type { Pruner } from '../reaping/pruner.ts';
-import type { Replicas } from '../replica/replicas.ts';
+import type { MergedEntry, Replicas } from '../replica/replicas.ts';
 import { RING_END, type ScanResult, type Store } from '../store/store.ts';
 import { Inbox } from '../background/inbox.ts';
 import type { SliceSize } from '../background/job.ts';
 import type { RateLimits, Runner } from '../background/runner.ts';
 import { CatchUp } from './catch-up.ts';
+import { byOtherOwner } from './other-owners.ts';
 import { PushCredits, windowAmong } from './push-credits.ts';
 import { RoundPauses } from './round-pauses.ts';
 import { Trees } from './trees.ts';
@@ -190,6 +191,8 @@ export class AntiEntropy {
     const peer = from.name;
     validate(message, state.ring.vnodes);
     this.credits.onMessage(peer, from.boot);
+    if (message.kind === 'rowsRequest' && message.areShed)
+      return this.catchUp.onShedByPeer(peer, message.prefixes);
     // Only a peer that has pruned begins a comparison.
     if (message.kind === 'treeRoots' || message.kind === 'rowsRequest') this.pruner.isUrgent = true;
     // Until pruning is done, our trees include what peers have already pruned. Comparing would bring it back.
@@ -204,7 +207,7 @@ export class AntiEntropy {
     if (message.kind === 'rowsResponse' && !isPush) {
       this.mergeRows(cycle, peer, state, message);
     } else if (message.kind === 'rowsResponse') {
-      const isCatchUp = !message.more && this.pauses.isBehind(cycle.now.monoMs);
+      const isCatchUp = this.pauses.isBehind(cycle.now.monoMs);
       const needed = isCatchUp ? withoutSecondCopies(message.entries, state.firstCopies) : message.entries;
       state.inbox.add(cycle, needed, (later, entries) => {
         this.mergeRows(later, peer, state, { ...message, entries });
@@ -239,6 +242,20 @@ export class AntiEntropy {
       else exchange.add({ kind: 'compare', peer, message, sinceMs: cycle.now.monoMs });
     }
     this.scheduleSlice(cycle, state);
+  }
+
+  /**
+   * Pushes the merged rows that now hold more than what arrived, to all other owners. That is common after an absence:
+   * a node that has missed an overwrite may record the old value's id, which the others had no need to (rule 1).
+   */
+  sendBack(merged: readonly MergedEntry[]): void {
+    if (this.state === undefined) return;
+    const { ring, exchange } = this.state;
+    const ahead = merged
+      .filter(({ entry, digest }) => entry.part === entry.parts - 1 && digest !== entry.digest)
+      .map(({ prefix }) => prefix);
+    for (const [peer, prefixes] of byOtherOwner(ring, this.options.name, ahead))
+      exchange.add({ kind: 'send', peer, id: 0, prefixes, more: false });
   }
 
   private beginRound(
@@ -306,10 +323,7 @@ export class AntiEntropy {
     const repaired = merged.filter(({ isNew }) => isNew).length;
     this.stats.repaired += repaired;
     if (repaired > 0) cycle.effects.push(log('debug', 'rows_repaired', { rows: repaired, from }));
-    const isAheadOfPeer = ({ entry, digest }: (typeof merged)[number]) =>
-      entry.part === entry.parts - 1 && digest !== entry.digest;
-    const ahead = message.more ? merged.filter(isAheadOfPeer).map(({ prefix }) => prefix) : [];
-    if (ahead.length > 0) exchange.add({ kind: 'send', peer: from, id: 0, prefixes: ahead, more: false });
+    if (message.more) this.sendBack(merged);
     if (message.requestId !== 0 && merged.length === message.entries.length)
       this.observer.onRequestedRows(cycle, from, message);
   }

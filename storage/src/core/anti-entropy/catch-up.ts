@@ -1,6 +1,8 @@
 import { isAtomicKey } from '@circlet/shared/atomic/key.ts';
 import { rangeOf } from '@circlet/shared/merkle/range.ts';
 import type { WireStatePart } from '@circlet/shared/protocol/state-part.ts';
+import type { FullKey } from '@circlet/shared/ring/key.ts';
+import { positionOf, prefixOf } from '@circlet/shared/ring/position.ts';
 import type { Ring } from '@circlet/shared/ring/topology.ts';
 import type { SliceSize, Work } from '../background/job.ts';
 import type { Runner } from '../background/runner.ts';
@@ -11,6 +13,7 @@ import { rowsAt } from '../transfer/positions.ts';
 import { partBytes, partsOfRow } from '../transfer/state-parts.ts';
 import { MissedWrites } from './missed-writes.ts';
 import { type PushCredits, windowAmong } from './push-credits.ts';
+import { ShedCopies } from './shed-copies.ts';
 
 interface Peer {
   readonly name: string;
@@ -21,13 +24,13 @@ interface Peer {
   coveredTo: number;
 }
 
-/** It lasts from when a peer is found to be away until it has caught up. */
+/** It lasts from when a peer is found to be away, or sheds copies, until it has caught up. */
 interface Absence {
   readonly missed: MissedWrites;
   /** The tick in which the peer has shown by a grant that it serves again. */
   backAt: number | undefined;
-  /** The fewest rows that the peer has lacked since it was last away, and the tick at which it did. */
-  least: { readonly rows: number; readonly at: number };
+  /** The backlog at each of the last ticks since the peer was away, oldest first. */
+  readonly history: number[];
   hasOverflowed: boolean;
 }
 
@@ -47,6 +50,7 @@ export class CatchUp {
   private readonly absences = new Map<string, Absence>();
   /** The positions written after each of the last ticks, newest last, because a node learns of an absence late. */
   private readonly recent: number[][] = [[]];
+  private readonly shed = new ShedCopies();
   private ticks = 0;
   /** Whether coordinators find a fallback for an absent owner, whose hint then delivers the write. */
   private hasFallbacks = false;
@@ -75,7 +79,7 @@ export class CatchUp {
 
   /** Records a coordinator's write to a row. */
   onWrite({ key, prefix }: Locator): void {
-    if (this.peers.size === 0 || (this.hasFallbacks && !isAtomicKey(key))) return;
+    if (!this.getsNoHint(key)) return;
     this.recent.at(-1)?.push(prefix);
     for (const [name, absence] of this.absences)
       if (this.missesWrites(absence) && this.isShared(name, prefix)) absence.missed.add(prefix);
@@ -101,8 +105,24 @@ export class CatchUp {
       const written = this.recent.slice(peer.coveredTo - this.ticks - 1).flat();
       for (const prefix of written) if (this.isShared(name, prefix)) missed.add(prefix);
     }
-    const least = { rows: Number.POSITIVE_INFINITY, at: this.ticks };
-    this.absences.set(name, { missed, backAt: undefined, least, hasOverflowed });
+    this.absences.set(name, { missed, backAt: undefined, history: [], hasOverflowed });
+  }
+
+  /** Records that this node was too busy to store its copy of a write. */
+  onShed(key: FullKey): void {
+    if (this.getsNoHint(key)) this.shed.add(prefixOf(positionOf(key)));
+  }
+
+  onShedByPeer(name: string, prefixes: readonly number[]): void {
+    if (!this.peers.has(name)) return;
+    const absence = this.absences.get(name) ?? {
+      missed: new MissedWrites(),
+      backAt: Number.NEGATIVE_INFINITY,
+      history: [],
+      hasOverflowed: false,
+    };
+    this.absences.set(name, absence);
+    for (const prefix of prefixes) absence.missed.add(prefix);
   }
 
   /** A peer grants one window beyond what it has stored, and none while its disk is full. */
@@ -115,7 +135,9 @@ export class CatchUp {
   }
 
   /** Runs once a second while the node is ready. */
-  tick(cycle: Cycle, { topology }: Ring, isAlive: (name: string) => boolean): void {
+  tick(cycle: Cycle, ring: Ring, isAlive: (name: string) => boolean): void {
+    const { topology } = ring;
+    this.shed.report(cycle, ring, this.name);
     const hosts = topology.members.filter(({ state }) => state !== 'joining');
     const alive = hosts.filter(({ name }) => name === this.name || isAlive(name));
     this.hasFallbacks = hosts.length > topology.replicas && alive.length >= topology.replicas;
@@ -134,15 +156,20 @@ export class CatchUp {
    */
   backlogOf(name: string): number {
     const absence = this.absences.get(name);
-    return absence === undefined || this.ticks - absence.least.at > STALLED_TICKS
-      ? 0
-      : this.rowsFor(name, absence);
+    if (absence === undefined) return 0;
+    const rows = this.rowsFor(name, absence);
+    const [before = 0] = absence.history;
+    return absence.history.length < STALLED_TICKS || rows < before ? rows : 0;
   }
 
   get backlogs(): readonly { readonly name: string; readonly rows: number }[] {
     return [...this.absences.keys()]
       .map((name) => ({ name, rows: this.backlogOf(name) }))
       .filter(({ rows }) => rows > 0);
+  }
+
+  private getsNoHint(key: FullKey): boolean {
+    return this.peers.size > 0 && (!this.hasFallbacks || isAtomicKey(key));
   }
 
   private rowsFor(name: string, { missed }: Absence): number {
@@ -158,8 +185,8 @@ export class CatchUp {
     const isMissing = this.missesWrites(absence);
     if (isMissing) peer.coveredTo = this.ticks + 1;
     // The backlog still grows for a moment after the return.
-    if (rows < absence.least.rows || (isMissing && absence.backAt !== undefined))
-      absence.least = { rows, at: this.ticks };
+    if (isMissing && absence.backAt !== undefined) absence.history.length = 0;
+    if (absence.history.push(rows) > STALLED_TICKS) absence.history.shift();
     if (rows === 0 && !isMissing) this.absences.delete(name);
     // A request or its grant may have been lost.
     else if (absence.backAt === undefined || absence.missed.size > 0)
@@ -210,7 +237,7 @@ export class CatchUp {
         bytes += partBytes(part);
       }
     }
-    this.credits.push(cycle, name, parts, false);
+    this.credits.push(cycle, name, parts, true);
     missed.onSent(prefixes, this.credits.pushedTo(name));
     this.credits.request(cycle, name);
     return { rows: prefixes.length, bytes, transferred: bytes };

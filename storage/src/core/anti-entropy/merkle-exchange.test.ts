@@ -88,6 +88,19 @@ describe('Merkle exchange tasks', () => {
     );
   });
 
+  it('a range that is being read is finished, although new ones keep arriving', () => {
+    const arrive = () => {
+      const hashes = Array.from({ length: 16 }, () => 'eight by');
+      const message = { kind: 'treeNodes' as const, vnode: 0, level: 2, index: 0, full: false, hashes };
+      exchange.add({ kind: 'compare', peer: 'b', message, sinceMs: cycle.now.monoMs });
+    };
+    for (let slice = 0; slice < 5; slice++) {
+      arrive();
+      runSlice(1);
+    }
+    expect(cycle.effects).not.toEqual([]);
+  });
+
   it('large requested rows are sent about a frame at a time', () => {
     fill(store, KEYS.slice(0, 60), stateOfBytes(100_000));
     const prefixes = KEYS.slice(0, 60).map((key) => prefixOf(positionOf(key)));

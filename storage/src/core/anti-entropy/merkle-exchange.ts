@@ -58,7 +58,7 @@ import type { Trees } from './trees.ts';
  * Finds and sends the rows in which two owners differ (messages: `protocol/node-node/anti-entropy.ts` in shared).
  *
  * Each message from a peer becomes a task. A task compares the message with the local data and responds one
- * level closer to the rows. The newest task runs first, so the descent is depth-first and few tasks are
+ * level closer to the rows. The descent is depth-first, so few tasks are
  * queued however much differs. A task that would push rows waits until the peer has granted credit.
  */
 export class MerkleExchange {
@@ -175,7 +175,7 @@ export class MerkleExchange {
     }
   }
 
-  /** Runs the newest task, or its next part. */
+  /** Runs the next task, or its next part. */
   private runTask(cycle: Cycle): void {
     const task = this.tasks.next();
     if (task === undefined) return;

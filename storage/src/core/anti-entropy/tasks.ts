@@ -5,7 +5,10 @@ import type { Range } from '@circlet/shared/merkle/range.ts';
 /**
  * The pending work of Merkle exchanges, bounded per peer.
  *
- * Tasks form a stack, except that a new round goes to the bottom. A peer that never converges, such as one
+ * The task that is closest to sending a row runs first, and of equal ones the newest. Otherwise a stream of new leaves
+ * would keep a node from finishing any.
+ *
+ * A new round goes to the bottom. A peer that never converges, such as one
  * with a full disk, brings new work in every round, and on top of the stack that work would starve the rest.
  */
 export class Tasks {
@@ -58,7 +61,7 @@ export class Tasks {
     const sizeByPeer = this.waiting.get(task.peer) ?? 0;
     if (sizeByPeer + sizeOfTask(task) > WAITING_PER_PEER || this.isDuplicate(task)) return;
     if (task.kind === 'round') this.stack.unshift(task);
-    else this.stack.push(task);
+    else this.stack.splice(1 + this.stack.findLastIndex((other) => depthOf(other) <= depthOf(task)), 0, task);
     this.tally(task, 1);
   }
 
@@ -150,6 +153,14 @@ export type Task = RoundTask | CompareTask | DescribeTask | HashTask | Reconcile
 /** Returns whether a task may send rows that the peer has not asked for by id. */
 export function isPush(task: Task): boolean {
   return task.kind === 'reconcile' ? !task.full : task.kind === 'send' && task.id === 0;
+}
+
+/** A range that is being read goes before the others of its level. */
+function depthOf(task: Task): number {
+  if (task.kind === 'round') return 0;
+  if (task.kind === 'send' || task.kind === 'reconcile') return Number.POSITIVE_INFINITY;
+  const { level } = task.kind === 'compare' ? task.message : task.range;
+  return task.kind === 'hash' ? level + 0.5 : level;
 }
 
 function vnodeOf(task: Task): number | undefined {

@@ -74,6 +74,8 @@ export class ReplicaServer {
     const reason = this.reasonToRefuse(cycle, from, message);
     if (reason === undefined) this.serve(cycle, from, message);
     else refuse(cycle, from, message, reason);
+    if (reason === 'expired' && (message.kind === 'merge' || message.kind === 'vote'))
+      this.replicas.rows?.shed(message.key);
   }
 
   private reasonToRefuse(

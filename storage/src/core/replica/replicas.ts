@@ -52,6 +52,8 @@ export interface RowObserver {
   replaced(at: Locator): void;
   /** A coordinator writes the row, which an absent owner misses. */
   requested(at: Locator): void;
+  /** A copy of a write has waited past its deadline. */
+  shed(key: FullKey): void;
   /** The row is corrupt, or replaces a corrupt row and is not repaired yet. */
   suspect(at: Locator, now: Now): void;
 }
