@@ -469,6 +469,7 @@ export function kindsOf(any: Ingredients): Kinds {
       pages: any.number,
       reached: any.number,
       entries,
+      takesMany: orAbsent(fc.boolean()),
     }),
     candidate: fc.record({ kind: fc.constant('candidate'), ...CANDIDATE }),
     volunteer: fc.record({ kind: fc.constant('volunteer'), ...CANDIDATE }),

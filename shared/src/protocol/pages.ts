@@ -41,4 +41,4 @@ export class DuplicateFilter {
 }
 
 /** A duplicate is answered again only if this many other requests of its peer are answered between the copies. */
-const IDS_PER_PEER = 256;
+export const IDS_PER_PEER = 256;

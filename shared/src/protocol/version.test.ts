@@ -168,7 +168,7 @@ describe('the wire protocol', () => {
       topologyLayout,
     ];
     expect(sha256(...layouts), WHAT_TO_DO).toBe(
-      'a0413797919e2836b2dade8ae904427d313a9e33c12813a39cf81d27fcde78c7',
+      '2cf91e513bb50b9514eae1e45b326e78b198c8c6fb6e6e746e5a3e13cb3d0c83',
     );
   });
 

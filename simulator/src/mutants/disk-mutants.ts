@@ -59,13 +59,16 @@ export const DISK_MUTANTS: readonly Mutant[] = [
     name: 'hints-fill-the-reserve',
     breaks: 'rule 20: delivered hints use up the reserve',
     file: 'storage/src/core/hints/hint-exchange.ts',
-    from: "page) || !this.store.hasRoomFor('copies')",
-    to: 'page)',
-    and: {
-      file: 'storage/src/core/hints/hint-exchange.ts',
-      from: "if (!this.store.hasRoomFor('copies')) {",
-      to: 'if (this.store.readOnly) {',
-    },
+    from: "request) || !this.store.hasRoomFor('copies')",
+    to: 'request)',
+    and: [
+      {
+        file: 'storage/src/core/hints/hint-exchange.ts',
+        from: "if (!this.store.hasRoomFor('copies')) {",
+        to: 'if (this.store.readOnly) {',
+      },
+      { file: 'storage/src/core/hints/hint-exchange.ts', from: " && store.hasRoomFor('copies')", to: '' },
+    ],
     killedBy: BURST,
   },
   {

@@ -14,6 +14,7 @@ import { SILENCE_MUTANTS } from './silence-mutants.ts';
 import { SWEEP_MUTANTS } from './sweep-mutants.ts';
 import { GROUP_MUTANTS } from './group-mutants.ts';
 import { TRANSACTION_MUTANTS } from './transaction-mutants.ts';
+import { TRANSFER_MUTANTS } from './transfer-mutants.ts';
 import { ZONE_MUTANTS } from './zone-mutants.ts';
 import { LOCK_MUTANTS } from './lock-mutants.ts';
 import { REVISION_MUTANTS } from './revision-mutants.ts';
@@ -87,7 +88,6 @@ const REPLICAS = 'storage/src/core/replica/replicas.ts';
 const ROUTES = 'storage/src/core/routes.ts';
 const SCRUBBER = 'storage/src/core/scrub/scrubber.ts';
 const REPAIRER = 'storage/src/core/scrub/repairer.ts';
-const REPAIRS = 'storage/src/core/scrub/repairs.ts';
 const POSITIONS = 'storage/src/core/transfer/positions.ts';
 
 export const MUTANTS: readonly Mutant[] = [
@@ -869,9 +869,9 @@ export const MUTANTS: readonly Mutant[] = [
   {
     name: 'heals-by-one',
     breaks: 'I14: a suspect row becomes authoritative after a response from only one other owner',
-    file: REPAIRS,
-    from: 'return repair.waiting.size === 0;',
-    to: 'return true;',
+    file: REPAIRER,
+    from: 'if (repair.waiting.size === 0) this.endRound',
+    to: 'this.endRound',
   },
   {
     name: 'gives-up-at-once',
@@ -900,8 +900,7 @@ export const MUTANTS: readonly Mutant[] = [
     breaks: 'rule 13: a refill treats a partial response as covering the whole range',
     file: REFILL,
     from: 'range.first = reached;',
-    to: 'range.first = open.end;',
-    and: { file: REFILL, from: 'if (reached >= range.end)', to: 'if (open.end >= range.end)' },
+    to: 'range.first = range.requestedEnd;',
   },
   {
     name: 'refill-forgets-rows-that-differ',
@@ -1059,13 +1058,8 @@ export const MUTANTS: readonly Mutant[] = [
     name: 'leavers-asked-for-ever',
     breaks: 'I14: the repair of a corrupt row waits forever for a former owner',
     file: REPAIRER,
-    from: 'this.repairs.restartRequests();',
+    from: 'this.requester.clear();\n    for (const { waiting } of this.repairs.values()) waiting.clear();',
     to: '',
-    and: {
-      file: REPAIRER,
-      from: 'if (others.length === 0) this.completeRepair(',
-      to: 'if (othersOf(prefix)?.length === 0) this.completeRepair(',
-    },
   },
   // ---- reap rounds ----
   {
@@ -1869,6 +1863,7 @@ export const MUTANTS: readonly Mutant[] = [
   ...REMOVAL_MUTANTS,
   ...TRANSACTION_MUTANTS,
   ...GROUP_MUTANTS,
+  ...TRANSFER_MUTANTS,
   ...ZONE_MUTANTS,
   ...LOCK_MUTANTS,
   ...REVISION_MUTANTS,

@@ -46,6 +46,7 @@ import { isSuspect } from './scrub/scrub.ts';
 import { Scrubber } from './scrub/scrubber.ts';
 import { type Store, valueBytes } from './store/store.ts';
 import { Intents } from './transactions/intents.ts';
+import { RequestWindow } from './transfer/request-window.ts';
 import { isInternal, UNKNOWN_USAGE, Usage } from './usage/usage.ts';
 
 export interface NodeOptions
@@ -153,7 +154,9 @@ export class Components {
     this.intents = new Intents(cycle, store, replicas, this.coordinators, runner);
     this.majorityLoss = new MajorityLossAlarm(name, store, replicas);
     this.diskMarks = new DiskMarks(options, replicas, this.gossip, this.markWait);
-    this.handoff = new HintExchange(store, replicas, runner, Math.floor(random() * 2 ** 40));
+    const window = new RequestWindow();
+    const { isAlive } = this.gossip;
+    this.handoff = new HintExchange(store, replicas, runner, window, Math.floor(random() * 2 ** 40));
     this.hintDiscard = new HintDiscard(store, Math.floor(discardRandom() * 2 ** 40));
     this.replicaServer = new ReplicaServer(
       options,
@@ -163,7 +166,7 @@ export class Components {
       this.readiness,
       this.coordinators,
     );
-    this.repairer = new Repairer(options, replicas, Math.floor(random() * 2 ** 40));
+    this.repairer = new Repairer(options, replicas, window, isAlive, Math.floor(random() * 2 ** 40));
     this.scrubber = new Scrubber(options, replicas, pruner, this.repairer);
     this.antiEntropy = new AntiEntropy(options, replicas, pruner, runner, this.repairer, random);
     this.reaper = new Reaper({ ...options, pruner, everyMs: repair?.reapEveryMs });
@@ -172,7 +175,15 @@ export class Components {
     this.proposer = new TopologyProposer(name, store, changeRandom);
     this.announcer = new JoinAnnouncer(options, new ForeignRows(store, replicas, runner));
     this.drain = new Drain(name);
-    this.refillClient = new RefillClient({ name, store, replicas, runner, random: changeRandom });
+    this.refillClient = new RefillClient({
+      name,
+      store,
+      replicas,
+      runner,
+      window,
+      isAlive,
+      random: changeRandom,
+    });
     this.refillServer = new RefillServer({ name, store, pruner, runner });
   }
 

@@ -54,7 +54,7 @@ export const JOBS: Readonly<Record<JobName, Job>> = {
     isAppending: true,
     restoresCopies: true,
     limit: 'transfer',
-    progress: ({ refillClient: { progress } }) => shareDone(progress.left, progress.total),
+    progress: (node) => node.refillClient.shareDone,
   },
   cleanup: cleanup('drop'),
   restored_hints: cleanup('hint'),
@@ -75,7 +75,13 @@ export const JOBS: Readonly<Record<JobName, Job>> = {
     progress: ({ scrubber }) => shareDone(scrubber.unverifiedVnodes, scrubber.vnodesToVerify),
   },
 
-  // Hinted handoff: the holder reads a page, and the owner merges it.
+  // Hinted handoff: the holder counts its hints and reads a page, and the owner merges it.
+  hint_count: {
+    rows: 'in order',
+    restoresCopies: true,
+    isDue: (node) => node.hints?.isCounting === true,
+    run: (node, _cycle, size) => node.hints?.countSlice(size),
+  },
   hint_page: { rows: 'in order', restoresCopies: true, mustKeepUp: true },
   hint_merge: { rows: 'scattered', isWriting: true, restoresCopies: true, mustKeepUp: true },
 

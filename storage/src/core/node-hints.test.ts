@@ -112,7 +112,39 @@ describe('hinted handoff', () => {
   });
 });
 
+// @rule 7
+it('a holder that is counting tells nobody that it has no hints for them', () => {
+  const net = readyNet(FIVE, { hintKeysMax: 1_000 }, ['c', 'd', 'e']);
+  const keys = keysOwnedBy(ring(FIVE), ['a', 'b', 'c'], 600).toSorted(
+    (x, y) => locate(x).prefix - locate(y).prefix,
+  );
+  for (const key of keys)
+    net.fromCoordinator(
+      net.pod('e'),
+      lead(net, copyOf(1), { key, hintSlots: key === keys.at(-1) ? FOR_B : FOR_A }),
+    );
+  const e = net.start('e', { store: net.pod('e').store });
+  expect(held(net, e)).toContain('b 1');
+  expect(net.fromPeer(e, { name: 'b', ...headerLike(e) }, { kind: 'hintAck', entries: [] })).toEqual([]);
+  const preview: Message = { kind: 'discardRequest', id: 9, target: 'b', previewId: undefined };
+  expect(net.fromCoordinator(e, preview)).toMatchObject([{ status: 'outdated' }]);
+  net.run(2_000);
+  expect(held(net, e)).toEqual(['a 599', 'b 1']);
+});
+
 describe('the target of hints', () => {
+  it('an owner forgets a holder that has stopped offering, and stops pulling from it', () => {
+    const { net, a } = pulling();
+    const replies = () => net.fromCoordinator(a, read(net));
+    net.run(4_000);
+    expect(replies()).toMatchObject([{ hintHolders: ['e'] }]);
+    net.run(2_000);
+    expect(replies()).toMatchObject([{ hintHolders: [] }]);
+    const pulls = net.messages('hintPull', 'a').length;
+    net.run(10_000);
+    expect(net.messages('hintPull', 'a')).toHaveLength(pulls);
+  });
+
   // @rule 7
   it('an owner names the hint holders in its read replies until it has pulled their hints (rule 7)', () => {
     const { net, e } = withoutA();
@@ -510,6 +542,16 @@ describe('invalid hint messages', () => {
       { kind: 'hintAck', entries: [{ key: OTHER, digest: good.digest }] },
     ]);
     expect(a.store.count('rows')).toBe(1);
+  });
+
+  it('an owner acknowledges a state only when it has merged every part of one version', () => {
+    const { net, page } = pulling();
+    const [older, newer] = [entry(net), entry(net, KEY, 2)];
+    const acks = (state: typeof older, ...parts: readonly number[]) =>
+      parts.flatMap((part) => page([{ ...state, part, parts: 3 }]));
+    expect(acks(older, 0, 0, 2)).toEqual([]);
+    expect(acks(newer, 1, 0)).toEqual([]);
+    expect(acks(newer, 2)).toEqual([{ kind: 'hintAck', entries: [{ key: KEY, digest: newer.digest }] }]);
   });
 
   it('a node tolerates an ack for a hint that it does not hold, an empty offer and a malformed pull cursor', () => {

@@ -123,7 +123,7 @@ function respond(response: HintDiscardResponse): HandlerResult {
     case 'outdated':
       return refused(
         status,
-        'The preview is no longer valid: the holder restarted, the members changed, or another preview replaced it. Preview the discard again.',
+        'The preview is no longer valid: the holder restarted or is counting its hints, the members changed, or another preview replaced it. Preview the discard again.',
       );
     case 'read_only':
       return refused(

@@ -1,6 +1,6 @@
 import { ROWS_LISTED_MAX } from './anti-entropy.ts';
 import { FANOUT } from '../../merkle/range.ts';
-import { type Infer, id, list, struct, varint } from '../../codec/schema.ts';
+import { bool, type Infer, id, list, struct, varint } from '../../codec/schema.ts';
 import { diskId } from '../../ring/topology.ts';
 import { FRAME_MESSAGES_MAX } from '../limits.ts';
 import { statePart } from '../state-part.ts';
@@ -46,13 +46,19 @@ export const refillRequest = withTail(
   },
 );
 
-export const refillResponse = struct({
-  id: varint,
-  page: varint,
-  pages: varint,
-  /** The pages contain every missing row below this position. */
-  reached: varint,
-  entries: list(statePart, FRAME_MESSAGES_MAX),
-});
+export const refillResponse = withTail(
+  struct({
+    id: varint,
+    page: varint,
+    pages: varint,
+    /** The pages contain every missing row below this position. */
+    reached: varint,
+    entries: list(statePart, FRAME_MESSAGES_MAX),
+  }),
+  {
+    /** The source keeps a peer's last request for each vnode. Releases up to 0.5.0 keep only one for all vnodes. */
+    takesMany: { tag: 192, schema: bool },
+  },
+);
 
 export type RefillRequest = Infer<typeof refillRequest>;

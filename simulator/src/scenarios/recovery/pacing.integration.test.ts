@@ -20,8 +20,8 @@ const DEFAULTS: RepairOptions = {
 };
 
 /** Three nodes that hold the same rows. */
-function filled(rows = ROWS, repair = DEFAULTS): Story {
-  const story = new Story({ seed: 1, storage: 3, vnodes: 8, repair });
+function filled(rows = ROWS, repair = DEFAULTS, vnodes = 8): Story {
+  const story = new Story({ seed: 1, storage: 3, vnodes, repair });
   const { world } = story;
   story.written(story.put('p', 'v'.repeat(256), { w: 3 }));
   const value = encodeRow(must(story.row(story.B), 'the row is written'));
@@ -98,7 +98,7 @@ describe('the pace of a refill', () => {
   });
 
   it('the list of nodes gives the time that a refill has left, until it ends', async () => {
-    const story = filled(ROWS, { ...DEFAULTS, refillBytesPerSecond: 100_000 });
+    const story = filled(ROWS, { ...DEFAULTS, refillBytesPerSecond: 100_000 }, 256);
     const http = new SimulatedHttp(story, 'q');
     const refill = beginRefill(story, 'idle');
     story.world.run(13_000);

@@ -17,7 +17,6 @@ export class Inbox {
   private readonly messages: {
     entries: readonly WireStatePart[];
     readonly onEntries: OnEntries;
-    readonly from: string;
   }[] = [];
   private bytes = 0;
 
@@ -26,18 +25,14 @@ export class Inbox {
     this.job = job;
   }
 
-  /** Whether to drop what a peer pushes. A response is always added, or a large row would lose its last parts each time. */
+  /** Whether to drop what a peer sends. The rest of a response is always added, or a large row would lose its last parts each time. */
   get isFull(): boolean {
     return this.bytes > BYTES_MAX || this.messages.length >= MESSAGES_MAX;
   }
 
-  hasFrom(peer: string): boolean {
-    return this.messages.some(({ from }) => from === peer);
-  }
-
-  add(cycle: Cycle, entries: readonly WireStatePart[], onEntries: OnEntries, from = ''): void {
+  add(cycle: Cycle, entries: readonly WireStatePart[], onEntries: OnEntries): void {
     for (const entry of entries) this.bytes += partBytes(entry);
-    this.messages.push({ entries, onEntries, from });
+    this.messages.push({ entries, onEntries });
     this.runner.repeat(cycle, this.job, (later, size) => this.take(later, size));
   }
 

@@ -7,6 +7,7 @@ export type JobName =
   | 'transfer'
   | 'transfer_request'
   | 'transfer_response'
+  | 'hint_count'
   | 'hint_page'
   | 'hint_merge'
   | 'verify'

@@ -3,7 +3,7 @@ import { JOB_DONE, type JobReport } from '@circlet/shared/protocol/operator-node
 interface Sample {
   readonly atMs: number;
   readonly done: number;
-  /** When the job last advanced, and how long that advance took. A large refill advances only once for each vnode. */
+  /** When the job last advanced, and how long that advance took. A large cleanup advances only once for each vnode. */
   readonly advanced: { readonly atMs: number; readonly tookMs: number };
 }
 

@@ -35,6 +35,8 @@ export class HintDiscard {
     const { hints, preview } = this;
     const response = { id, previewId: previewId ?? 0, keys: 0, bytes: 0, oldestAgeMs: 0 };
     if (hints === undefined) return { ...response, status: 'outdated' };
+    // A preview during a count would show fewer hints than its discard deletes.
+    if (previewId === undefined && hints.isCounting) return { ...response, status: 'outdated' };
     if (previewId === undefined) return { ...response, ...this.startPreview(cycle, hints, target) };
     if (preview?.id !== previewId || preview.target !== target || preview.isOverfull)
       return { ...response, status: 'outdated' };

@@ -15,7 +15,8 @@ import { describe, expect, it } from 'vitest';
 import { connectionOf } from '../../../testing/sqlite/connection.ts';
 import { SqliteStore } from '../../sqlite/sqlite-store.ts';
 import { readsOf } from '../../../testing/rows.ts';
-import { HintLedger, locate } from './hint-ledger.ts';
+import { HintLedger, locate, SLICE_ROWS } from './hint-ledger.ts';
+import { STEADY_PASSES } from './hint-passes.ts';
 import { MemoryStore } from '../store/memory-store.ts';
 import { type Copy, copyOf, DIGEST_KEY, joined, leadOf, Replica } from '../../../testing/one-key.ts';
 import { diskOf, keyOf, keysOwnedBy, ownersOf, ringOf } from '../../../testing/ring.ts';
@@ -25,6 +26,11 @@ import type { Store } from '../store/store.ts';
 
 const RING = ringOf(['a', 'b', 'c', 'd', 'e']);
 const NO_KEY = new Uint8Array(0);
+
+function counted(ledger: HintLedger): HintLedger {
+  while (ledger.isCounting) ledger.countSlice({ rows: 100, bytes: 200_000 });
+  return ledger;
+}
 
 /** A fallback reduced to its hint ledger. */
 class Holder {
@@ -64,7 +70,7 @@ class Holder {
   }
 
   restart(ring = RING): void {
-    this.ledger = new HintLedger('f', this.store, ring);
+    this.ledger = counted(new HintLedger('f', this.store, ring));
   }
 
   adopt(ring: Ring): void {
@@ -386,6 +392,59 @@ describe('hint totals after a restart', () => {
   });
 });
 
+/** Returns a holder that has just started, with more hints than it counts at once. */
+function counting(hintSlots: number) {
+  const store = new MemoryStore();
+  const holder = new Holder(store);
+  const keys = keysOwnedBy(RING, ['a'], 2 * SLICE_ROWS + 1);
+  for (const key of keys) holder.take(key, hintSlots);
+  holder.ledger = new HintLedger('f', store, RING);
+  return { holder, store, keys, ledger: holder.ledger };
+}
+
+describe('counting hints in slices', () => {
+  it('a start and a corrupt hint each count only one slice at once', () => {
+    const { store, keys, ledger } = counting(0b001);
+    expect(ledger.countFor('a')).toBe(SLICE_ROWS);
+    expect(counted(ledger).countFor('a')).toBe(keys.length);
+    store.damage('hints', locate(must(keys[0], 'a key')));
+    for (let i = 0; i < 3; i++) ledger.scanSlice();
+    expect(ledger.countFor('a')).toBe(SLICE_ROWS);
+    expect(counted(ledger).countFor('a')).toBe(keys.length - 1);
+  });
+
+  it('a hint that changes during a count is counted once', () => {
+    const { holder, store, keys, ledger } = counting(0b001);
+    const ring = new Ring(FILLING, DIGEST_KEY);
+    for (const [i, key] of keys.slice(0, 200).entries()) {
+      if (i % 2 === 0) holder.take(key, 0b010, copyOf(255));
+      if (i % 3 === 0) holder.acknowledge('a', key, must(holder.row(key), 'a hint').digest);
+      if (i === 100) holder.adopt(ring);
+      ledger.countSlice({ rows: 1, bytes: 1 });
+    }
+    expect(sums(counted(ledger))).toEqual(sums(counted(new HintLedger('f', store, ring))));
+  });
+
+  // @rule 10
+  it('during a count, every vnode may have hints, and a move waits', () => {
+    const { ledger } = counting(0b010);
+    ledger.adopt(new Ring(FILLING, DIGEST_KEY));
+    expect(ledger.vnodes).toHaveLength(RING.vnodes);
+    expect(ledger.blocksMove).toBe(true);
+    expect(counted(ledger).vnodes.length).toBeLessThan(RING.vnodes);
+    expect(ledger.blocksMove).toBe(false);
+  });
+
+  it('passes during a count do not show that a target keeps up', () => {
+    const { holder, ledger } = counting(0b001);
+    ledger.adopt(new Ring(FILLING, DIGEST_KEY));
+    for (let pass = 0; pass < STEADY_PASSES; pass++)
+      for (const { key, digest } of holder.pages('g').flatMap(({ entries }) => entries))
+        holder.acknowledge('g', key, digest);
+    expect(counted(ledger).blocksMove).toBe(true);
+  });
+});
+
 const age = (holder: Holder, key: FullKey, hintedAtMs: number) => {
   const row = holder.take(key, 0b001);
   inTransaction(holder.store, () => holder.ledger.put(locate(key), row, { ...row, hintedAtMs }));
@@ -495,7 +554,7 @@ describe('hint totals after a topology change', () => {
     const next = ringOf(['b', 'c', 'd', 'e', 'x', 'y']);
     holder.adopt(next);
     expect(reads.mostAtOnce).toBe(0);
-    expect(sums(holder.ledger)).toEqual(sums(new HintLedger('f', holder.store, next)));
+    expect(sums(holder.ledger)).toEqual(sums(counted(new HintLedger('f', holder.store, next))));
     expect(holder.backlogs.reduce((sum, backlog) => sum + backlog.keys, 0)).toBe(2400);
   });
 

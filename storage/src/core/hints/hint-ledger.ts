@@ -41,6 +41,9 @@ export interface HintObserver {
  * hint targets slots of its vnode rather than nodes, so it follows a slot when the owner changes (rule 6). It
  * is deleted once every target has acknowledged exactly the state held. For a moving slot, both nodes must
  * acknowledge (rule 10).
+ *
+ * After a start or a corrupt hint, the ledger counts its hints in slices. Until it has finished, it answers as if
+ * it had hints in every vnode and for every member.
  */
 export class HintLedger {
   private readonly name: string;
@@ -55,6 +58,8 @@ export class HintLedger {
   private lost = 0;
   /** The tally still includes a corrupt hint, which cannot be subtracted because its targets are unknown. */
   private needsRecount = false;
+  /** During a count, the tally lacks the hints from this ring position on. */
+  private uncountedFrom: number | undefined;
   observer: HintObserver | undefined;
 
   constructor(name: string, store: Store, ring: Ring) {
@@ -80,7 +85,26 @@ export class HintLedger {
     else this.recount();
   }
 
-  /** The backlog of each target, in name order. */
+  get isCounting(): boolean {
+    return this.uncountedFrom !== undefined;
+  }
+
+  /** Returns the backlogs for others to rely on. During a count, every member has at least one hint. */
+  possibleBacklogs(wallMs: number): readonly HintBacklog[] {
+    const { backlogs } = this;
+    if (!this.isCounting) return backlogs;
+    return this.ring.topology.members.map(
+      ({ name }) =>
+        backlogs.find(({ target }) => target === name) ?? {
+          target: name,
+          keys: 1,
+          bytes: 0,
+          oldestAtMs: wallMs,
+        },
+    );
+  }
+
+  /** The counted backlog of each target, in name order. */
   get backlogs(): readonly HintBacklog[] {
     return this.tally.backlogs;
   }
@@ -99,6 +123,7 @@ export class HintLedger {
     const { ring, name: self } = this;
     const { members, move } = ring.topology;
     if (move === undefined) return false;
+    if (this.isCounting) return true;
     if (move.resize !== undefined) return this.backlogs.some(({ target }) => this.isBehind(target));
     const isSecondCopy = (address: HintAddress) => {
       const { vnode, slots } = partsOfAddress(address);
@@ -118,8 +143,9 @@ export class HintLedger {
     return this.countFor(target) > 0 && !this.passes.keepsUp(target);
   }
 
-  /** The vnodes for which this node holds hints. */
+  /** The vnodes for which this node may hold hints. */
   get vnodes(): readonly number[] {
+    if (this.isCounting) return [...this.ring.topology.owners.keys()];
     return [...new Set(this.tally.addresses.map((address) => partsOfAddress(address).vnode))];
   }
 
@@ -127,7 +153,7 @@ export class HintLedger {
     return this.store.count('hints');
   }
 
-  /** The total size of the readable hints. */
+  /** The total size of the readable hints that have been counted. */
   get bytes(): number {
     return this.tally.bytes;
   }
@@ -144,22 +170,23 @@ export class HintLedger {
     this.store.put('hints', at, encodeRow(row));
     this.observer?.onWrite(at);
     if (before === 'corrupt') this.countLost();
-    else if (before !== undefined) this.tally.remove(this.tallyEntry(at.key, before));
+    else if (before !== undefined) this.tallyAt(at)?.remove(this.tallyEntry(at.key, before));
     const tallyEntry = this.tallyEntry(at.key, row);
-    this.tally.add(tallyEntry);
+    this.tallyAt(at)?.add(tallyEntry);
     this.tally.noteAge(tallyEntry);
   }
 
   /** Deletes a hint that is empty or has no target left. */
   drop(at: Locator, row: Row): void {
     this.store.delete('hints', at);
-    this.tally.remove(this.tallyEntry(at.key, row));
+    this.tallyAt(at)?.remove(this.tallyEntry(at.key, row));
   }
 
   /** Returns the hints for `target` among the next ones after the key `after`, which add up to about `size`. */
   page(target: string, after: FullKey, size: SliceSize): { readonly pages: Pages; readonly work: Work } {
     const { entries, next, work } = this.read(target, after, size);
-    if (this.ring.isMoving) {
+    // During a count, a pass skips the vnodes that the tally lacks.
+    if (this.ring.isMoving && !this.isCounting) {
       const keys = entries.map(({ key }) => key);
       this.passes.onPage(target, after, keys, next);
     }
@@ -254,12 +281,12 @@ export class HintLedger {
       covered: [...this.coveredNow(row), disk],
       changedIn: this.ring.topology.epoch,
     });
-    this.tally.remove(this.tallyEntry(key, row));
+    this.tallyAt(at)?.remove(this.tallyEntry(key, row));
     if (next.hintSlots === 0) {
       this.store.delete('hints', at);
     } else {
       this.store.put('hints', at, encodeRow(next));
-      this.tally.add(this.tallyEntry(key, next));
+      this.tallyAt(at)?.add(this.tallyEntry(key, next));
     }
   }
 
@@ -286,7 +313,7 @@ export class HintLedger {
     }
     this.cursor = isAll ? undefined : entries.at(-1)?.at;
     if (isAll) this.tally.endScan();
-    if (isAll && this.needsRecount) this.recount();
+    if (isAll && this.needsRecount && !this.isCounting) this.recount();
     const { lost } = this;
     this.lost = 0;
     return lost;
@@ -309,17 +336,31 @@ export class HintLedger {
     else this.tally.noteAge(tallyEntry);
   }
 
+  /** Counts the first slice at once, which usually is all. The job `hint_count` does the rest. */
   private recount(): void {
     this.tally.clear();
+    this.passes = new HintPasses();
     this.needsRecount = false;
-    for (let after: Locator | undefined; ; ) {
-      const entries = this.store.scan('hints', after, RECOUNT_ROWS);
-      for (const entry of entries)
-        if (entry.kind === 'found') this.tally.add(this.tallyEntry(entry.at.key, decodeRow(entry.value)));
-      const last = entries.at(-1);
-      if (last === undefined) break;
-      after = last.at;
-    }
+    this.uncountedFrom = 0;
+    this.countSlice({ rows: SLICE_ROWS, bytes: SLICE_BYTES });
+  }
+
+  countSlice({ rows, bytes }: SliceSize): Work {
+    const from = justBefore(must(this.uncountedFrom, 'a count is running'));
+    const found = this.store.scanWithin('hints', from, { entries: rows, bytes });
+    const last = found.isAll ? undefined : found.entries.at(-1)?.at;
+    this.uncountedFrom = last && last.prefix + 1;
+    // The scan stopped at a hint, and its position may hold more.
+    const rest = last === undefined ? [] : this.store.scan('hints', last, this.held, this.uncountedFrom);
+    const entries = [...found.entries, ...rest];
+    for (const entry of entries)
+      if (entry.kind === 'found') this.tally.add(this.tallyEntry(entry.at.key, decodeRow(entry.value)));
+    return { rows: entries.length, bytes: valueBytes(entries) };
+  }
+
+  /** Returns the tally, unless a count has yet to reach the position and so will see the change itself. */
+  private tallyAt({ prefix }: Locator): HintTally | undefined {
+    return prefix < (this.uncountedFrom ?? Number.POSITIVE_INFINITY) ? this.tally : undefined;
   }
 
   private isFor(key: FullKey, row: Row, target: string): boolean {
@@ -395,5 +436,3 @@ export const NO_KEY = new Uint8Array(0);
 const EMPTY_SCAN: ScanResult = { entries: [], isAll: true };
 export const SLICE_ROWS = 500;
 const SLICE_BYTES = 1024 * 1024;
-/** The rows read at once in a recount; few, because states can be large. */
-const RECOUNT_ROWS = 100;

@@ -79,7 +79,7 @@ export class Reconfiguration {
     // Sample these first, so that work in this tick is reported in the next.
     const isBlocked = this.isMoveBlocked;
     if (this.hasOutdatedRows) return proposer.tick(cycle);
-    refillClient.tick(cycle, ring, this.trees, (name) => gossip.status(name) === 'alive');
+    refillClient.tick(cycle, ring, this.trees);
 
     const isFilled = refillClient.isDone && this.cleanup.allowsRefillToEnd;
     if (self.state === 'refilling' && isFilled && !proposer.isBusy) {

@@ -6,19 +6,7 @@ import type { Ring } from '@circlet/shared/ring/topology.ts';
 import type { Trees } from '../anti-entropy/trees.ts';
 import { log, type Cycle } from '../effects.ts';
 import { IN_FLIGHT_MS_MAX } from '../replica/replica.ts';
-import type { Replicas } from '../replica/replicas.ts';
-import type { Store } from '../store/store.ts';
-import type { Runner } from '../background/runner.ts';
-import { Refill } from './refill.ts';
-import type { RefillCause } from './sources.ts';
-
-export interface RefillClientOptions {
-  readonly name: string;
-  readonly store: Store;
-  readonly replicas: Replicas;
-  readonly runner: Runner;
-  readonly random: () => number;
-}
+import { Refill, type RefillOptions } from './refill.ts';
 
 /**
  * Runs the refills that a member needs: first the one that its topology calls for, after a lost disk or during a
@@ -30,7 +18,7 @@ export interface RefillClientOptions {
  * flight to the other owners.
  */
 export class RefillClient {
-  private readonly options: RefillClientOptions;
+  private readonly options: RefillOptions;
   /** The refill that the current topology calls for. It stays set when it is done, until the next topology. */
   private refill: Refill | undefined;
   /** The refill that recovers lost commits. It is set only while `refill` is absent or done. */
@@ -38,14 +26,15 @@ export class RefillClient {
   /** When the wait before `recovery` began. A new topology does not restart it. */
   private walLossSeenMs: number | undefined;
 
-  constructor(options: RefillClientOptions) {
+  constructor(options: RefillOptions) {
     this.options = options;
   }
 
   /** Starts over, because a new topology has other sources. */
   adopt(ring: Ring, trees: Trees, isMember: boolean): void {
     const isNeeded = isMember && (ring.member(this.options.name)?.state === 'refilling' || ring.isMoving);
-    this.refill = isNeeded ? this.start(ring, trees, 'topology') : undefined;
+    (this.recovery ?? this.refill)?.requester.clear();
+    this.refill = isNeeded ? new Refill(this.options, ring, trees, 'topology') : undefined;
     this.recovery = undefined;
   }
 
@@ -58,21 +47,25 @@ export class RefillClient {
       : { ...fetched, left: 1, total: Math.max(1, fetched.total) };
   }
 
+  get shareDone(): number | undefined {
+    return this.isDone ? undefined : ((this.recovery ?? this.refill)?.shareDone ?? 0);
+  }
+
   /** Whether there is nothing left to fetch. */
   get isDone(): boolean {
     return !this.isRefilling && !this.options.replicas.mayHaveLostCommits;
   }
 
   /** Runs once a second on a member. */
-  tick(cycle: Cycle, ring: Ring, trees: Trees, isAlive: (name: string) => boolean): void {
+  tick(cycle: Cycle, ring: Ring, trees: Trees): void {
     const { store, replicas } = this.options;
     assert(this.recovery === undefined || !this.isRefilling, 'one refill runs at a time');
-    this.refill?.tick(cycle, isAlive);
+    this.refill?.requester.tick(cycle);
     if (this.isRefilling || !replicas.mayHaveLostCommits) return;
     this.walLossSeenMs ??= cycle.now.monoMs;
     if (cycle.now.monoMs <= this.walLossSeenMs + IN_FLIGHT_MS_MAX || store.readOnly) return;
-    this.recovery ??= this.start(ring, trees, 'lost_commits');
-    this.recovery.tick(cycle, isAlive);
+    this.recovery ??= new Refill(this.options, ring, trees, 'lost_commits');
+    this.recovery.requester.tick(cycle);
     if (!this.recovery.isDone) return;
     this.recovery = undefined;
     replicas.markRecovered();
@@ -85,10 +78,5 @@ export class RefillClient {
 
   private get isRefilling(): boolean {
     return this.refill !== undefined && !this.refill.isDone;
-  }
-
-  private start(ring: Ring, trees: Trees, cause: RefillCause): Refill {
-    const { name, store, runner, replicas, random } = this.options;
-    return new Refill({ name, store, trees, runner, cause }, replicas, ring, Math.floor(random() * 2 ** 40));
   }
 }

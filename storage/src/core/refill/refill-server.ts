@@ -22,6 +22,7 @@ import { paginate, partBytes } from '../transfer/state-parts.ts';
 import { type Store, valueBytes } from '../store/store.ts';
 import { type Cycle, toPeer } from '../effects.ts';
 import type { Pruner } from '../reaping/pruner.ts';
+import { VnodeQueue } from './vnode-queue.ts';
 
 export interface RefillServerOptions {
   readonly name: string;
@@ -34,20 +35,20 @@ export interface RefillServerOptions {
 export class RefillServer {
   private readonly options: RefillServerOptions;
   private readonly answered = new DuplicateFilter();
-  private current: { readonly ring: Ring; readonly trees: Trees } | undefined;
+  private current: { readonly ring: Ring; readonly trees: Trees; readonly requests: VnodeQueue } | undefined;
 
   constructor(options: RefillServerOptions) {
     this.options = options;
   }
 
   adopt(ring: Ring, trees: Trees): void {
-    this.current = { ring, trees };
+    this.current = { ring, trees, requests: new VnodeQueue(this.options.runner, 'transfer_response') };
   }
 
   /** Throws {@link DecodeError} before changing anything. */
   onRequest(cycle: Cycle, from: string, request: RefillRequest): void {
-    const { name, store, pruner, runner } = this.options;
-    const { ring, trees } = must(this.current, 'only a member serves refills');
+    const { name, store, pruner } = this.options;
+    const { ring, trees, requests } = must(this.current, 'only a member serves refills');
     validate(ring, name, from, request);
     pruner.isUrgent = true;
     // Unpruned rows would bring back what the other owners have reaped. The requester retries.
@@ -56,10 +57,10 @@ export class RefillServer {
     const respond: Slice = (later, size) => {
       if (!this.answered.add(from, request.id)) return undefined;
       const { pages, work } = refillPages(source, request, request.refillLeaves?.leaves ?? [], size);
-      for (const page of pages) later.effects.push(toPeer(from, page));
+      for (const page of pages) later.effects.push(toPeer(from, { ...page, takesMany: true }));
       return work;
     };
-    runner.submit(cycle, 'transfer_response', respond, from);
+    requests.add(cycle, from, request.vnode, respond);
   }
 }
 
