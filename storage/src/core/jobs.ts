@@ -83,7 +83,16 @@ export const JOBS: Readonly<Record<JobName, Job>> = {
     run: (node, _cycle, size) => node.hints?.countSlice(size),
   },
   hint_page: { rows: 'in order', restoresCopies: true, mustKeepUp: true },
-  hint_merge: { rows: 'scattered', isWriting: true, restoresCopies: true, mustKeepUp: true },
+  hint_merge: {
+    rows: 'scattered',
+    // A slice's time includes checkpoints, which smaller slices would not shorten.
+    rowsMin: 24,
+    // A node that has just returned seems idle, but its first requests would wait for the slice and its checkpoint.
+    rowsMax: 64,
+    isWriting: true,
+    restoresCopies: true,
+    mustKeepUp: true,
+  },
 
   // Repair. The scrub reads rows in order, but looks each one up in the key index.
   leaf_recount: {

@@ -52,6 +52,8 @@ export interface JobCosts {
   readonly isAppending?: true;
   /** The fewest rows of a slice, if that is more than usual. */
   readonly rowsMin?: number;
+  /** The most rows of a slice, if that is fewer than usual. */
+  readonly rowsMax?: number;
   /** Requests add to the job's work, so it gets at least two disk operations for each: one to keep up, and one to catch up. */
   readonly mustKeepUp?: true;
   /** Keys lack copies until the job ends, so it takes all the room that requests leave. */

@@ -9,15 +9,17 @@ import type { JobCosts } from './job.ts';
 export class SliceCost {
   private readonly isWriting: boolean;
   private readonly rowsMin: number;
+  private readonly rowsMax: number;
   private rowOperations: number;
   private rowMs = FIRST_ROW_MS;
   private fixedMs = 0;
   private lastProbeMs = 0;
   private slices = 0;
 
-  constructor({ rows, isWriting, rowsMin }: JobCosts) {
+  constructor({ rows, isWriting, rowsMin, rowsMax }: JobCosts) {
     this.isWriting = isWriting === true;
     this.rowsMin = rowsMin ?? ROWS_MIN[rows];
+    this.rowsMax = rowsMax ?? ROWS_MAX;
     this.rowOperations = rows === 'scattered' ? 1 : 0;
   }
 
@@ -27,7 +29,7 @@ export class SliceCost {
     this.slices++;
     if (isProbe) return PROBE_ROWS;
     const rows = Math.max(workMs, WORK_PER_FIXED * this.fixedMs) / this.rowMs;
-    return Math.round(clamp(Math.min(rows, operationsMax / this.rowOperations), this.rowsMin, ROWS_MAX));
+    return Math.round(clamp(Math.min(rows, operationsMax / this.rowOperations), this.rowsMin, this.rowsMax));
   }
 
   recordOperations(rows: number, operations: number): void {
