@@ -62,7 +62,6 @@ export class Requester<F extends Fetch> {
   /** The size of recent responses, which each open request takes in the window. It rises at once, and falls slowly. */
   private responseBytes = WINDOW_BYTES / 3;
   private openCount = 0;
-  private fetchCount = 0;
   private lastId: number;
 
   constructor(options: RequesterOptions<F>) {
@@ -72,7 +71,7 @@ export class Requester<F extends Fetch> {
 
   /** The number of unfinished fetches. */
   get left(): number {
-    return this.fetchCount;
+    return [...this.peers.values()].reduce((sum, { fetches }) => sum + fetches.size, 0);
   }
 
   /** Queues a fetch for the next `tick`. */
@@ -87,14 +86,12 @@ export class Requester<F extends Fetch> {
         hasTimedOut: false,
       });
     this.peerOf(fetch).fetches.set(fetch, undefined);
-    this.fetchCount++;
   }
 
   /** Forgets all fetches, because a new topology changes who must respond. */
   clear(): void {
     this.peers.clear();
     this.fetchByVnode.clear();
-    this.fetchCount = 0;
     this.setOpenCount(0);
   }
 
@@ -152,7 +149,6 @@ export class Requester<F extends Fetch> {
     this.close(fetch);
     this.releaseVnode(fetch);
     this.peerOf(fetch).fetches.delete(fetch);
-    this.fetchCount--;
     this.fillWindow(cycle);
   }
 
@@ -222,10 +218,8 @@ export class Requester<F extends Fetch> {
   }
 
   private assertSums(): void {
-    const sum = (of: 'open' | 'fetches') =>
-      [...this.peers.values()].reduce((all, peer) => all + peer[of].size, 0);
-    assert(sum('open') === this.openCount, 'the window counts every open request');
-    assert(sum('fetches') === this.fetchCount, 'a requester counts every unfinished fetch');
+    const count = [...this.peers.values()].reduce((sum, { open }) => sum + open.size, 0);
+    assert(count === this.openCount, 'the window counts every open request');
     for (const fetch of this.fetchByVnode.values())
       assert(this.peerOf(fetch).fetches.has(fetch), 'a finished fetch holds no vnode');
   }
