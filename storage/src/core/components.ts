@@ -300,6 +300,7 @@ export class Components {
       },
       requested: (at) => this.antiEntropy.catchUp.onWrite(at),
       shed: (key) => this.antiEntropy.catchUp.onShed(key),
+      delivered: (merged) => this.antiEntropy.sendBack(merged),
       suspect: (at, { monoMs }) => repairer.onCorruptRow(at.prefix, monoMs),
     };
   }

@@ -127,3 +127,19 @@ it.each([5, 30])(
     expect(rows.map((row) => [...row.key])).toEqual([[...atomic.key], [...atomic.key]]);
   },
 );
+
+it.each([3, 4])(
+  'among %i nodes, the owners agree after the lead of a value has missed its overwrite',
+  (storage) => {
+    const story = new Story({ seed: 1, storage, repair });
+    const { lead } = story.preferences(story.key);
+    const context = story.written(story.put('p', 'old', { w: 3 }));
+    story.world.stop(lead);
+    story.written(story.put('p', 'new', { context }));
+    story.settle(5_000);
+    story.world.start(lead);
+    story.settle(10_000);
+    expect(story.stateAt(lead)?.supersededIds).toHaveLength(1);
+    expect(story.ownersAgree()).toBe(true);
+  },
+);

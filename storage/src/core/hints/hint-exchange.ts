@@ -185,6 +185,7 @@ export class HintExchange {
     if (merged === undefined || merged.length < page.entries.length)
       cycle.effects.push(toPeer(from, { kind: 'hintRefused', why: 'unmerged' }));
     if (merged === undefined) return;
+    this.replicas.rows?.delivered(merged);
     const complete = merged.filter(({ entry }) => addPart(pull, entry));
     const entries = complete.map(({ entry: { key, digest } }) => ({ key, digest }));
     if (entries.length > 0) cycle.effects.push(toPeer(from, { kind: 'hintAck', entries }));
