@@ -141,13 +141,14 @@ export class CatchUp {
     const hosts = topology.members.filter(({ state }) => state !== 'joining');
     const alive = hosts.filter(({ name }) => name === this.name || isAlive(name));
     this.hasFallbacks = hosts.length > topology.replicas && alive.length >= topology.replicas;
+    // This precedes the record of the backlogs, or what it drops would look like progress.
+    this.keepWithinLimit(cycle);
     for (const peer of this.peers.values()) {
       if (!isAlive(peer.name)) this.onAway(peer.name);
       else this.advance(cycle, peer);
     }
     this.ticks++;
     if (this.recent.push([]) > RECENT_TICKS) this.recent.shift();
-    this.keepWithinLimit(cycle);
   }
 
   /**
