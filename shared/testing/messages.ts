@@ -448,7 +448,11 @@ export function kindsOf(any: Ingredients): Kinds {
       pushed: any.number,
       backlog: orAbsent(any.number),
     }),
-    pushGrant: fc.record({ kind: fc.constant('pushGrant'), limit: any.number }),
+    pushGrant: fc.record({
+      kind: fc.constant('pushGrant'),
+      limit: any.number,
+      hasDropped: orAbsent(fc.boolean()),
+    }),
     refillRequest: fc.record({
       kind: fc.constant('refillRequest'),
       id,

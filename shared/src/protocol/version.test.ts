@@ -168,7 +168,7 @@ describe('the wire protocol', () => {
       topologyLayout,
     ];
     expect(sha256(...layouts), WHAT_TO_DO).toBe(
-      '2cf91e513bb50b9514eae1e45b326e78b198c8c6fb6e6e746e5a3e13cb3d0c83',
+      'f11c56972093f4ba00326ed128ec902c35108567cc1b34afc4847ff91d600b29',
     );
   });
 

@@ -89,7 +89,10 @@ export const pushRequest = withTail(struct({ pushed: varint }), {
   backlog: { tag: 192, schema: varint },
 });
 /** The count at which the sender must stop. The row that reaches it is sent whole. */
-export const pushGrant = struct({ limit: varint });
+export const pushGrant = withTail(struct({ limit: varint }), {
+  /** Some rows that were pushed since the last grant have found no room (rule 60). */
+  hasDropped: { tag: 192, schema: bool },
+});
 
 export type TreeNodes = Infer<typeof treeNodes>;
 export type RowsResponse = Infer<typeof rowsResponse>;

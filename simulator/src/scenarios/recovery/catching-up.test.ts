@@ -105,6 +105,24 @@ it('a full disk holds up the stop guards for only a minute, and catches up once 
   expect(lacking()).toBe(0);
 });
 
+it('rows that arrive at a disk without room are sent again', () => {
+  const { story, world, lacking } = storyWhere((each) => each.stop('n1'));
+  // With one sender and a long backlog, a row that is sent again could pass for a second copy.
+  for (const key of keys(100, 'more')) story.written(story.put('p', 'v', { key }));
+  world.restart('n2');
+  world.run(10_000);
+  const held = world.tap({ kind: 'pushGrant' }, 'hold');
+  world.start('n1');
+  world.run(3_000);
+  world.leaveRoomFor('n1', 'deletes');
+  held.release();
+  world.run(5_000);
+  expect(lacking()).toBe(MISSED.length);
+  world.leaveRoomFor('n1', 'values');
+  world.run(5_000);
+  expect(lacking()).toBe(0);
+});
+
 it.each([5, 30])(
   'among %i nodes, owners send an atomic key, and leave an ordinary one to its hint',
   (storage) => {

@@ -69,6 +69,8 @@ interface TopologyState {
   readonly inbox: Inbox;
   /** The digests of the missed rows that only one owner has pushed so far. */
   readonly firstCopies: Set<string>;
+  /** The peers whose pushed rows have found no room since their last grant. */
+  readonly droppedFrom: Set<string>;
 }
 
 /**
@@ -133,6 +135,7 @@ export class AntiEntropy {
       exchange,
       inbox: new Inbox(this.runner, 'repair_merge'),
       firstCopies: new Set(),
+      droppedFrom: new Set(),
     };
     if (this.options.repair !== undefined) this.catchUp.adopt(ring);
     return trees;
@@ -220,10 +223,14 @@ export class AntiEntropy {
         const room = this.options.store.hasRoomFor('copies')
           ? windowAmong(state.ring.topology.members.length)
           : 0;
-        later.effects.push(send(addressOf(from), { kind: 'pushGrant', limit: message.pushed + room }));
+        const hasDropped = state.droppedFrom.delete(peer) || undefined;
+        later.effects.push(
+          send(addressOf(from), { kind: 'pushGrant', limit: message.pushed + room, hasDropped }),
+        );
       });
     } else if (message.kind === 'pushGrant') {
       this.credits.onGrant(peer, message.limit);
+      if (message.hasDropped) this.catchUp.onDropped(peer);
       this.catchUp.onGrant(cycle, peer, message.limit, state.ring.topology.members.length);
       state.exchange.resume(peer);
     } else {
@@ -309,12 +316,16 @@ export class AntiEntropy {
   private mergeRows(
     cycle: Cycle,
     from: string,
-    { exchange }: TopologyState,
+    { exchange, firstCopies, droppedFrom }: TopologyState,
     message: MessageOf<'rowsResponse'>,
   ): void {
     const { store } = this.options;
     // The repair of a corrupt row takes the place of that row, and a move may be waiting for it.
-    if (message.requestId === 0 ? !store.hasRoomFor('copies') : store.readOnly) return;
+    if (message.requestId === 0 ? !store.hasRoomFor('copies') : store.readOnly) {
+      if (message.requestId === 0) droppedFrom.add(from);
+      firstCopies.clear();
+      return;
+    }
     const merged = this.replicas.mergeFromPeer(cycle, from, message.entries);
     if (merged === undefined) return;
     for (const { prefix, isNew } of merged) exchange.onRow(prefix, cycle.now.monoMs, isNew);

@@ -125,6 +125,11 @@ export class CatchUp {
     for (const prefix of prefixes) absence.missed.add(prefix);
   }
 
+  /** Records that a peer had no room for rows that it had granted credit for. */
+  onDropped(name: string): void {
+    if (this.absences.has(name)) this.onAway(name);
+  }
+
   /** A peer grants one window beyond what it has stored, and none while its disk is full. */
   onGrant(cycle: Cycle, name: string, limit: number, members: number): void {
     const absence = this.absences.get(name);
