@@ -80,6 +80,7 @@ export class StorageNode implements Machine<StorageEvent, StorageEffect>, Cycle 
         readiness.logIfChanged();
         break;
       case 'bus':
+        if (!event.up) antiEntropy.onFramesLost();
         readiness.bus(event.up);
         this.pollFounders();
         readiness.probeSelf();
@@ -89,6 +90,7 @@ export class StorageNode implements Machine<StorageEvent, StorageEffect>, Cycle 
         for (const key of event.keys) antiEntropy.catchUp.onShed(key);
         break;
       case 'rerouted':
+        antiEntropy.onFramesLost();
         coordinators.announce(this, 'rerouted');
         break;
       case 'drain':

@@ -90,7 +90,7 @@ export const pushRequest = withTail(struct({ pushed: varint }), {
 });
 /** The count at which the sender must stop. The row that reaches it is sent whole. */
 export const pushGrant = withTail(struct({ limit: varint }), {
-  /** Some rows that were pushed since the last grant have found no room (rule 60). */
+  /** The sender has no room for writes, or may have dropped rows that were pushed since its last grant (rule 60). */
   hasDropped: { tag: 192, schema: bool },
 });
 

@@ -27,6 +27,11 @@ function storyWhere(leave: (world: World) => void) {
 it.each<[string, (world: World) => void, (world: World) => void]>([
   ['a stop', (world) => world.stop('n1'), (world) => world.start('n1')],
   ['a crash', (world) => world.crash('n1'), (world) => world.start('n1')],
+  [
+    'a full disk',
+    (world) => world.leaveRoomFor('n1', 'deletes'),
+    (world) => world.leaveRoomFor('n1', 'values'),
+  ],
   ['a partition', (world) => world.isolate('n1'), (world) => world.heal()],
 ])(
   'after %s, each other owner sends the missed rows and no others, and then falls silent',
@@ -161,3 +166,20 @@ it.each([3, 4])(
     expect(story.ownersAgree()).toBe(true);
   },
 );
+
+it('rows that are lost in a change of NATS server are sent again', () => {
+  const { world, lacking } = storyWhere((each) => each.stop('n1'));
+  const lost = world.tap({ kind: 'rowsResponse' }, 'drop');
+  const requests = world.tap(
+    { kind: 'pushRequest', where: (each) => 'pushed' in each && each.pushed > 0 },
+    'drop',
+  );
+  world.start('n1');
+  world.run(5_000);
+  world.bus.failOver('n1', 1);
+  world.run(10);
+  lost.stop();
+  requests.stop();
+  world.run(5_000);
+  expect(lacking()).toBe(0);
+});

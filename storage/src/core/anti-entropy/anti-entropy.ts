@@ -69,7 +69,7 @@ interface TopologyState {
   readonly inbox: Inbox;
   /** The digests of the missed rows that only one owner has pushed so far. */
   readonly firstCopies: Set<string>;
-  /** The peers whose pushed rows have found no room since their last grant. */
+  /** The peers whose pushed rows may have been dropped since their last grant. */
   readonly droppedFrom: Set<string>;
 }
 
@@ -155,6 +155,11 @@ export class AntiEntropy {
     if (!this.options.store.readOnly) this.state?.trees.save();
   }
 
+  /** Records that this node has changed its connection to the bus, which loses the rows in flight. */
+  onFramesLost(): void {
+    for (const { name } of this.state?.ring.topology.members ?? []) this.state?.droppedFrom.add(name);
+  }
+
   /** Drops the pending work for a peer that has no subscriber on the bus. */
   onUnreachable(peer: string): void {
     this.state?.exchange.drop(peer);
@@ -223,7 +228,8 @@ export class AntiEntropy {
         const room = this.options.store.hasRoomFor('copies')
           ? windowAmong(state.ring.topology.members.length)
           : 0;
-        const hasDropped = state.droppedFrom.delete(peer) || undefined;
+        const hasDropped =
+          state.droppedFrom.delete(peer) || !this.options.store.hasRoomFor('values') || undefined;
         later.effects.push(
           send(addressOf(from), { kind: 'pushGrant', limit: message.pushed + room, hasDropped }),
         );
@@ -231,7 +237,7 @@ export class AntiEntropy {
     } else if (message.kind === 'pushGrant') {
       this.credits.onGrant(peer, message.limit);
       if (message.hasDropped) this.catchUp.onDropped(peer);
-      this.catchUp.onGrant(cycle, peer, message.limit, state.ring.topology.members.length);
+      else this.catchUp.onGrant(cycle, peer, message.limit, state.ring.topology.members.length);
       state.exchange.resume(peer);
     } else {
       const { exchange } = state;

@@ -6,7 +6,7 @@ import { positionOf, prefixOf } from '@circlet/shared/ring/position.ts';
 import type { Ring } from '@circlet/shared/ring/topology.ts';
 import type { SliceSize, Work } from '../background/job.ts';
 import type { Runner } from '../background/runner.ts';
-import { type Cycle, log } from '../effects.ts';
+import { type Cycle, log, send } from '../effects.ts';
 import { isRow, type Replicas } from '../replica/replicas.ts';
 import type { Locator, Store } from '../store/store.ts';
 import { rowsAt } from '../transfer/positions.ts';
@@ -95,7 +95,7 @@ export class CatchUp {
   }
 
   /** Records that a peer is away, or has been until now. */
-  onAway(name: string): void {
+  onAway(name: string, history: number[] = []): void {
     const peer = this.peers.get(name);
     if (peer === undefined) return;
     const earlier = this.absences.get(name);
@@ -105,7 +105,7 @@ export class CatchUp {
       const written = this.recent.slice(peer.coveredTo - this.ticks - 1).flat();
       for (const prefix of written) if (this.isShared(name, prefix)) missed.add(prefix);
     }
-    this.absences.set(name, { missed, backAt: undefined, history: [], hasOverflowed });
+    this.absences.set(name, { missed, backAt: undefined, history, hasOverflowed });
   }
 
   /** Records that this node was too busy to store its copy of a write. */
@@ -125,9 +125,9 @@ export class CatchUp {
     for (const prefix of prefixes) absence.missed.add(prefix);
   }
 
-  /** Records that a peer had no room for rows that it had granted credit for. */
+  /** Records that a peer is up, but has dropped writes or pushed rows. That is no progress, so the history stays. */
   onDropped(name: string): void {
-    if (this.absences.has(name)) this.onAway(name);
+    this.onAway(name, this.absences.get(name)?.history);
   }
 
   /** A peer grants one window beyond what it has stored, and none while its disk is full. */
@@ -135,7 +135,10 @@ export class CatchUp {
     const absence = this.absences.get(name);
     if (absence === undefined) return;
     absence.missed.onStored(limit - windowAmong(members));
-    if (limit > this.credits.pushedTo(name)) absence.backAt ??= this.ticks;
+    if (absence.backAt === undefined && limit > this.credits.pushedTo(name)) {
+      absence.backAt = this.ticks;
+      absence.history.length = 0;
+    }
     this.runner.repeat(cycle, 'catch_up', (later, size) => this.runSlice(later, size));
   }
 
@@ -183,7 +186,12 @@ export class CatchUp {
   }
 
   private advance(cycle: Cycle, peer: Peer): void {
-    const { name } = peer;
+    const { name, boot } = peer;
+    // Coordinators pass over a full node, although gossip calls it alive.
+    if (!this.store.hasRoomFor('values'))
+      cycle.effects.push(
+        send({ role: 'storage', name, boot }, { kind: 'pushGrant', limit: 0, hasDropped: true }),
+      );
     const absence = this.absences.get(name);
     peer.coveredTo = Math.max(peer.coveredTo, peer.heardAt - MARGIN_TICKS);
     if (absence === undefined) return;
