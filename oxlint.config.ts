@@ -45,7 +45,16 @@ interface Forbidden {
   readonly message: string;
 }
 
+const NO_SQLITE: Forbidden = {
+  regex: '^node:sqlite$|/sqlite/',
+  message: 'SQLite stays in storage/src/sqlite. Use the interfaces in storage/src/engines.',
+};
+
 function forbidImports(...patterns: Forbidden[]): DummyRuleMap {
+  return allowSqliteAndForbid(NO_SQLITE, ...patterns);
+}
+
+function allowSqliteAndForbid(...patterns: Forbidden[]): DummyRuleMap {
   return { 'no-restricted-imports': ['error', { patterns }] };
 }
 
@@ -196,7 +205,17 @@ export default defineConfig({
       // In a subfolder of a core, one "../" stays inside the core.
       { files: [`${workspace}/src/core/*/*.ts`], rules: coreRules(workspace, '^\\.\\./\\.\\./') },
     ]),
-    { files: ['storage/src/sqlite/**/*.ts'], rules: forbidImports(NO_POD, ...ladder('storage')) },
+    { files: ['storage/src/engines/**/*.ts'], rules: forbidImports(NO_POD, ...ladder('storage')) },
+    {
+      files: [
+        'storage/src/sqlite/**/*.ts',
+        'storage/src/engines/default-engine.ts',
+        // Node has no file lock but SQLite's.
+        'storage/src/engines/durable/store-lock.ts',
+      ],
+      rules: allowSqliteAndForbid(NO_POD, ...ladder('storage')),
+    },
+    { files: ['simulator/src/world/disks/*.ts'], rules: allowSqliteAndForbid(...ladder('simulator')) },
     {
       files: ['coordinator/src/http/**/*.ts'],
       rules: forbidImports(NO_POD, NO_SERVER, NO_NODE, ...ladder('coordinator')),

@@ -6,7 +6,7 @@ import { degradedGuarantee } from '@circlet/shared/protocol/operator-node/backup
 import { areTorn } from '@circlet/storage/backup/catalog.ts';
 import { findNamedBackup } from '@circlet/storage/backup/find-backup.ts';
 import { restoreBackup } from '@circlet/storage/backup/restore-backup.ts';
-import { STORE_FILE } from '@circlet/storage/sqlite/store-file.ts';
+import { DEFAULT_ENGINE } from '@circlet/storage/engines/default-engine.ts';
 import { fetchJson } from './actual-shape.ts';
 import { secretsIn } from './embedded.ts';
 
@@ -19,7 +19,7 @@ const say = (line: string): void => void process.stderr.write(`${line}\n`);
 
 /** Restores the first node, from which the others refill, so the backup is read once and restored whole or not at all. */
 export async function restoreInto(dataDir: string, location: string): Promise<void> {
-  if (globSync(`*/${STORE_FILE}`, { cwd: dataDir }).length > 0)
+  if (globSync(`*/${DEFAULT_ENGINE.files.name}`, { cwd: dataDir }).length > 0)
     throw new Error(
       `${dataDir} already has a cluster's data: restore to a new --data, or start that cluster without --restore`,
     );
@@ -29,7 +29,11 @@ export async function restoreInto(dataDir: string, location: string): Promise<vo
   else if (backup.isDegraded) say(`The backup is degraded. ${degradedGuarantee(backup.missing)}`);
   if (areTorn(backup.parts)) say('The backup may hold half a transaction.');
   const { clusterKey } = secretsIn(dataDir);
-  const keys = await restoreBackup({ parts: backup.parts, dataDir: join(dataDir, 'storage-0'), clusterKey });
+  const keys = await restoreBackup(DEFAULT_ENGINE, {
+    parts: backup.parts,
+    dataDir: join(dataDir, 'storage-0'),
+    clusterKey,
+  });
   say(`Restored ${keys} keys from ${location}, including deleted and expired ones, which stay hidden.`);
 }
 

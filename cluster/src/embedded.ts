@@ -10,6 +10,7 @@ import { loadModules } from '@circlet/coordinator/service/buckets/modules.ts';
 import type { App } from '@circlet/coordinator/http/mount.ts';
 import { CoordinatorPod } from '@circlet/coordinator/pod.ts';
 import { type ApiOptions, serveAdmin, serveApi } from '@circlet/coordinator/serve.ts';
+import { DEFAULT_ENGINE } from '@circlet/storage/engines/default-engine.ts';
 import type { OpenEngine } from '@circlet/storage/engines/engine.ts';
 import { memoryEngine } from '@circlet/storage/engines/memory.ts';
 import { isHealthy } from '@circlet/otel/health-server.ts';
@@ -206,11 +207,11 @@ async function until(condition: string, isDone: () => boolean): Promise<void> {
   }
 }
 
-/** Loads `node:sqlite` only if it is needed. */
+/** Loads the engine's library only if it is needed. */
 async function enginesIn(dataDir: string | undefined): Promise<(name: string) => OpenEngine> {
   if (dataDir === undefined) return memoryEngine;
-  const { sqliteEngine } = await import('@circlet/storage/engines/sqlite.ts');
-  return (name) => sqliteEngine({ dataDir: join(dataDir, name), cacheKiB: 32 * 1024 });
+  const engine = await DEFAULT_ENGINE.load();
+  return (name) => engine.forNode({ dataDir: join(dataDir, name), cacheKiB: 32 * 1024 });
 }
 
 export function secretsIn(dataDir: string | undefined): Secrets {

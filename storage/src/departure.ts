@@ -1,6 +1,6 @@
 import { existsSync, readdirSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { STORE_FILE } from './sqlite/store-file.ts';
+import type { StoreFiles } from './engines/durable/durable-engine.ts';
 import { syncDirectory } from './sync-directory.ts';
 
 /**
@@ -13,10 +13,10 @@ export const DEPARTED_FILE = 'has-left';
 export const hasDeparted = (dataDir: string) => existsSync(join(dataDir, DEPARTED_FILE));
 
 /** Removes the store, its side files and any quarantined copy, and nothing else in the directory. */
-export function depart(dataDir: string): void {
+export function depart(files: StoreFiles, dataDir: string): void {
   // Make the marker durable first, so that a crash leaves at least one of the two. It is empty because the
   // disk may be full.
   writeFileSync(join(dataDir, DEPARTED_FILE), '', { flush: true });
   syncDirectory(dataDir);
-  for (const name of readdirSync(dataDir)) if (name.startsWith(STORE_FILE)) rmSync(join(dataDir, name));
+  for (const name of readdirSync(dataDir)) if (name.startsWith(files.name)) rmSync(join(dataDir, name));
 }

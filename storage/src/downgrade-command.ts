@@ -2,8 +2,8 @@ import { existsSync, readdirSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import { OptionError, readOptions } from '@circlet/shared/config/options.ts';
 import { DEPARTED_FILE } from './departure.ts';
+import { DEFAULT_ENGINE } from './engines/default-engine.ts';
 import { restoreOptions } from './options.ts';
-import { STORE_FILE } from './sqlite/store-file.ts';
 
 export const DOWNGRADE_HELP = `downgrade [--data-dir DIR]
       Convert the store of a stopped node to format 5, which earlier releases can open (docs/operations/upgrading.md).`;
@@ -13,7 +13,8 @@ const PROGRESS_EVERY_MS = 5_000;
 /** It can be interrupted at any point, and goes on from there the next time. */
 export async function downgrade(args: readonly string[]): Promise<void> {
   const { dataDir } = readOptions({ dataDir: restoreOptions.dataDir }, args, process.env);
-  const path = join(dataDir, STORE_FILE);
+  const { files } = DEFAULT_ENGINE;
+  const path = join(dataDir, files.name);
   // An init container also runs on a new volume, and on that of a node that has left.
   // A new volume lacks even the data directory.
   const folder = [dataDir, dirname(dataDir)].find((each) => existsSync(each));
@@ -23,19 +24,13 @@ export async function downgrade(args: readonly string[]): Promise<void> {
   )
     return void process.stdout.write(`${dataDir} has no store to convert\n`);
   if (!existsSync(path))
-    throw new OptionError(`${dataDir} has no store.sqlite: name the directory of one storage node`);
-  // Imported lazily because it loads node:sqlite, which the memory engine does not need.
-  const { SqliteStore } = await import('./sqlite/sqlite-store.ts');
-  const store = new SqliteStore({ path, cacheKiB: 64 * 1024 });
-  try {
-    let shownMs = performance.now();
-    store.finishNames((changes) => {
-      if (performance.now() - shownMs < PROGRESS_EVERY_MS) return;
-      shownMs = performance.now();
-      process.stderr.write(`applied ${changes} changes to the key index\n`);
-    });
-  } finally {
-    store.close();
-  }
-  process.stdout.write(`${path} has format 5\n`);
+    throw new OptionError(`${dataDir} has no ${files.name}: name the directory of one storage node`);
+  const engine = await DEFAULT_ENGINE.load();
+  let shownMs = performance.now();
+  const format = engine.downgrade(path, (done) => {
+    if (performance.now() - shownMs < PROGRESS_EVERY_MS) return;
+    shownMs = performance.now();
+    process.stderr.write(`${done}\n`);
+  });
+  process.stdout.write(`${path} has format ${format}\n`);
 }

@@ -24,11 +24,12 @@ import { chosenEngine } from './chosen-engine.ts';
 import { hexOfGeneration } from './core/backup/backups.ts';
 import { depart, DEPARTED_FILE, hasDeparted } from './departure.ts';
 import { downgrade, DOWNGRADE_HELP } from './downgrade-command.ts';
+import { DEFAULT_ENGINE } from './engines/default-engine.ts';
+import { StoreUnusable } from './engines/errors.ts';
 import { tuneHeap } from './heap.ts';
 import { ignoredAtStart, topologyWarnings } from './ignored-settings.ts';
 import { storageOptions } from './options.ts';
 import { StoragePod } from './pod.ts';
-import { StoreUnusable } from './sqlite/errors.ts';
 import { VERSION } from './version.ts';
 import { keepEvents } from './saved-events.ts';
 
@@ -63,6 +64,7 @@ async function main(): Promise<void> {
   const options = readOptions(storageOptions, process.argv.slice(2), process.env);
   const engine = await chosenEngine(options);
   const hasDisk = options.engine !== 'memory';
+  const { files } = DEFAULT_ENGINE;
   if (options.backupDir !== '' && options.backupUrl !== '')
     throw new OptionError('--backup-dir and --backup-url exclude each other: give one');
   const location = hasDisk ? options.backupDir || options.backupUrl : '';
@@ -162,7 +164,7 @@ async function main(): Promise<void> {
     },
   });
   // Only now does the process hold the lock on its data directory.
-  if (hasDisk) keepEvents(events, options.dataDir, log, () => !pod.isStoreMissing);
+  if (hasDisk) keepEvents(events, join(options.dataDir, files.name), log, () => !pod.isStoreMissing);
   const text = `${options.name} started, with version ${VERSION}.`;
   events.record({ atMs: Date.now(), topic: 'start', process: options.name, kind: 'node_started', text });
   transport.followMajority(secrets.clusterKey, () =>
@@ -190,7 +192,7 @@ async function main(): Promise<void> {
     pod.stop();
     events.onChange = undefined;
     // The other nodes now hold its data, and it can only rejoin with an empty disk.
-    if (hasLeft && hasDisk) depart(options.dataDir);
+    if (hasLeft && hasDisk) depart(files, options.dataDir);
     if (hasLeft && pod.topology !== undefined)
       await repository
         ?.write(

@@ -11,7 +11,7 @@ function stoppedNode() {
   const startAndRaise = (alarm: string) => {
     const log = new EventLog();
     const warnings: string[] = [];
-    keepEvents(log, folder, (entry) => warnings.push(entry.event));
+    keepEvents(log, join(folder, 'store.sqlite'), (entry) => warnings.push(entry.event));
     log.recordAlarm('n1', { level: 'alarm', event: alarm }, 1);
     return { events: log.events.map(({ topic }) => topic), warnings };
   };

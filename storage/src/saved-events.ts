@@ -1,12 +1,10 @@
 import { existsSync, readFileSync, renameSync, writeFileSync } from 'node:fs';
-import { join } from 'node:path';
 import { gunzipSync, gzipSync } from 'node:zlib';
 import { fileErrorText } from '@circlet/shared/adapters/file-errors.ts';
 import { Reader } from '@circlet/shared/codec/bytes.ts';
 import type { EventLog } from '@circlet/shared/diagnostics/event-log.ts';
 import type { LogEvent } from '@circlet/shared/host/machine.ts';
 import { clusterEvents } from '@circlet/shared/protocol/operator-node/diagnostics.ts';
-import { STORE_FILE } from './sqlite/store-file.ts';
 
 /**
  * Keeps the events in a file, so that they outlast a stop of the whole cluster. The file is not synced, because
@@ -15,11 +13,11 @@ import { STORE_FILE } from './sqlite/store-file.ts';
  */
 export function keepEvents(
   events: EventLog,
-  dataDir: string,
+  storePath: string,
   log: (entry: LogEvent) => void,
   isDirectoryOwn = (): boolean => true,
 ): void {
-  const file = join(dataDir, `${STORE_FILE}-events`);
+  const file = `${storePath}-events`;
   try {
     if (existsSync(file))
       events.merge(clusterEvents.read(new Reader(gunzipSync(readFileSync(file)))), Date.now());

@@ -5,7 +5,7 @@ import { decodePiece, piecesOf, putPiece } from '@circlet/storage/core/backup/pi
 import { HISTORY_RECORD, readHistory } from '@circlet/storage/core/cluster/disk-history.ts';
 import { MemoryStore } from '@circlet/storage/core/store/memory-store.ts';
 import type { Store, UnsyncedCommit } from '@circlet/storage/core/store/store.ts';
-import { isCorruption } from '@circlet/storage/sqlite/errors.ts';
+import { isCorruption } from './disks/disk-errors.ts';
 
 /** A pod's persistent storage. It is reopened after each crash and holds only what was committed. */
 export interface Disk {

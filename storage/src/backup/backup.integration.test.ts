@@ -21,7 +21,8 @@ import { DIGEST_KEY } from '../../testing/one-key.ts';
 import { topologyOf } from '../../testing/ring.ts';
 import { decodeRow, encodeRow, stateFields } from '../core/store/row.ts';
 import { works } from '../../testing/sqlite/programs.ts';
-import { corruptMarkerPathOf } from '../sqlite/integrity/quarantine.ts';
+import { corruptMarkerPathOf } from '../engines/durable/quarantine.ts';
+import { SQLITE } from '../sqlite/definition.ts';
 import { SqliteStore } from '../sqlite/sqlite-store.ts';
 import { STORE_FILE } from '../sqlite/store-file.ts';
 import { type BackupGroup, hexOfGeneration } from '../core/backup/backups.ts';
@@ -122,7 +123,7 @@ async function makeBackup(
 async function restore(from: string, dataDir = join(base, 'new')) {
   const found = await findBackup(from);
   if (found.kind === 'repository') throw new Error(`${from} is no backup`);
-  return await restoreBackup({ parts: found.parts, dataDir, clusterKey: DIGEST_KEY });
+  return await restoreBackup(SQLITE, { parts: found.parts, dataDir, clusterKey: DIGEST_KEY });
 }
 
 /** Does what the barrier does once all members hold. */
@@ -586,12 +587,12 @@ describe('cluster backups', () => {
     await expect.poll(() => [pod.hasEarlierData, pod.state.status]).toEqual([true, 'none']);
   });
 
-  it('only a store without data that has never seen a cluster makes way for a restore', () => {
-    const isRemoved = (name: string, prepare: (each: SqliteStore) => void) => {
+  it('only a store without data that has never seen a cluster makes way for a restore', async () => {
+    const isRemoved = async (name: string, prepare: (each: SqliteStore) => void) => {
       const each = open(join(base, name));
       prepare(each);
       each.close();
-      removeBlankStore(join(base, name));
+      await removeBlankStore(SQLITE, join(base, name));
       return !existsSync(join(base, name, STORE_FILE));
     };
     const withMeta = (name: string) => (each: SqliteStore) => {
@@ -599,8 +600,8 @@ describe('cluster backups', () => {
       each.writeMeta(name, Uint8Array.of(1));
       each.commit();
     };
-    expect(isRemoved('blank', () => undefined)).toBe(true);
-    expect(isRemoved('rows', (each) => fill(each, keysOf(1)))).toBe(false);
-    expect(['topology', 'signature'].map((name) => isRemoved(name, withMeta(name)))).toEqual([false, false]);
+    expect(await isRemoved('blank', () => undefined)).toBe(true);
+    expect(await isRemoved('rows', (each) => fill(each, keysOf(1)))).toBe(false);
+    for (const name of ['topology', 'signature']) expect(await isRemoved(name, withMeta(name))).toBe(false);
   });
 });

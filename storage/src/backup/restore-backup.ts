@@ -13,16 +13,13 @@ import {
   setOrigin,
 } from '../core/backup/restored-store.ts';
 import { isEmpty } from '../core/reconfiguration/join-announcer.ts';
-import type { Locator } from '../core/store/store.ts';
-import { ballastPathOf } from '../sqlite/ballast.ts';
-import { asStoreError, isDiskFull } from '../sqlite/errors.ts';
-import { MetaMirror, mirrorPathOf } from '../sqlite/integrity/meta-mirror.ts';
-import { watermarkPathOf } from '../sqlite/integrity/wal-watermark.ts';
-import { corruptMarkerPathOf } from '../sqlite/integrity/quarantine.ts';
-import { SqliteStore } from '../sqlite/sqlite-store.ts';
-import { STORE_FILE } from '../sqlite/store-file.ts';
-import { lockPathOf } from '../sqlite/store-access.ts';
-import { StoreLock } from '../sqlite/store-lock.ts';
+import type { Locator, Store } from '../core/store/store.ts';
+import { ballastPathOf } from '../engines/durable/ballast.ts';
+import type { DurableEngine, StoreFiles } from '../engines/durable/durable-engine.ts';
+import { MetaMirror, mirrorPathOf } from '../engines/durable/meta-mirror.ts';
+import { corruptMarkerPathOf } from '../engines/durable/quarantine.ts';
+import { lockPathOf } from '../engines/durable/store-access.ts';
+import { StoreLock } from '../engines/durable/store-lock.ts';
 import { syncDirectory } from '../sync-directory.ts';
 import { BackupUnusable } from './manifest.ts';
 import { bytesIn, locationOf, type NodeBackup, readBackups } from './read-backup.ts';
@@ -46,7 +43,7 @@ export interface FillOptions {
  * vote and no founding signature. It founds a new cluster, or a running one takes the node back as one that lost its
  * disk (`core/refill/restored-rows.ts`).
  *
- *     backups  --every byte verified-->  store.sqlite.restoring  --renamed-->  store.sqlite
+ *     backups  --every byte verified-->  STORE.restoring  --renamed-->  STORE
  */
 export interface RestoreOptions extends FillOptions {
   readonly dataDir: string;
@@ -60,41 +57,41 @@ const PROGRESS_EVERY_MS = 5_000;
  * Restores backups, holding the store lock against nodes and other restores, and returns the number of keys. On
  * {@link BackupUnusable}, the data directory is unchanged.
  */
-export async function restoreBackup(options: RestoreOptions): Promise<number> {
-  const lock = new StoreLock(join(options.dataDir, STORE_FILE));
+export async function restoreBackup(engine: DurableEngine, options: RestoreOptions): Promise<number> {
+  const lock = new StoreLock(engine.files, join(options.dataDir, engine.files.name));
   try {
-    return await restoreLocked(options);
+    return await restoreLocked(engine, options);
   } finally {
     lock.release();
   }
 }
 
-async function restoreLocked(options: RestoreOptions): Promise<number> {
+async function restoreLocked(engine: DurableEngine, options: RestoreOptions): Promise<number> {
   const { parts, dataDir } = options;
-  const path = join(dataDir, STORE_FILE);
-  const found = [path, `${path}-wal`].find((each) => existsSync(each));
+  const path = join(dataDir, engine.files.name);
+  const found = [path, ...engine.files.logs.map((logOf) => logOf(path))].find((each) => existsSync(each));
   if (found !== undefined)
     throw new BackupUnusable(`a store already exists (${found}): restore to an empty data directory`);
   const unfinished = `${path}.restoring`;
   const remove = () => {
-    removeStore(unfinished);
+    removeStore(engine.files, unfinished);
     rmSync(lockPathOf(unfinished), { force: true });
   };
   // Clean up after a restore that was killed.
   remove();
   let keys: number;
   try {
-    const store = await filledStore(unfinished, { progress: progressOnStderr(parts), ...options });
+    const store = await filledStore(engine, unfinished, { progress: progressOnStderr(parts), ...options });
     keys = store.count('rows');
     store.close();
     // If the WAL remains after closing, there was no space to checkpoint it.
-    if (existsSync(`${unfinished}-wal`)) throw noSpaceError(options);
+    if (engine.files.logs.some((logOf) => existsSync(logOf(unfinished)))) throw noSpaceError(options);
   } catch (error) {
     remove();
-    throw isDiskFull(asStoreError(error, unfinished)) ? noSpaceError(options) : error;
+    throw engine.isDiskFull(error, unfinished) ? noSpaceError(options) : error;
   }
   // Side files of an earlier store do not apply to this one.
-  removeStore(path);
+  removeStore(engine.files, path);
   renameSync(unfinished, path);
   remove();
   syncDirectory(dataDir);
@@ -114,7 +111,7 @@ function progressOnStderr(parts: readonly NodeBackup[]): (bytesRead: number) => 
 }
 
 /** Creates a store at `path` with the merged rows of the backups. The caller closes it. */
-export async function filledStore(path: string, options: FillOptions): Promise<SqliteStore> {
+export async function filledStore(engine: DurableEngine, path: string, options: FillOptions): Promise<Store> {
   const { parts, clusterKey, includes, progress } = options;
   const firstEpoch = epochBeyond(Math.max(...parts.map(({ manifest }) => manifest.epoch)), Date.now());
   if (firstEpoch > FIRST_EPOCH_MAX)
@@ -123,7 +120,7 @@ export async function filledStore(path: string, options: FillOptions): Promise<S
     );
   const digits = (parts[0]?.generation?.slice(0, 4) ?? '').padEnd(12, randomBytes(6).toString('hex'));
   const newDisk = () => Buffer.from(restoredDiskId(firstEpoch, digits), 'hex');
-  const store = new SqliteStore({ path, cacheKiB: CACHE_KIB, newDisk });
+  const store = (await engine.load()).openStore({ path, cacheKiB: CACHE_KIB, newDisk });
   try {
     let pieces = 0;
     store.begin();
@@ -150,25 +147,28 @@ export async function filledStore(path: string, options: FillOptions): Promise<S
 }
 
 /** Deletes a store that has no data and has never seen a cluster, as a node leaves it that waited for one. */
-export function removeBlankStore(dataDir: string): void {
-  const path = join(dataDir, STORE_FILE);
+export async function removeBlankStore(engine: DurableEngine, dataDir: string): Promise<void> {
+  const path = join(dataDir, engine.files.name);
   // The mirror saves opening the store of a member, which is its node's business.
   if (!existsSync(path) || 'topology' in new MetaMirror(mirrorPathOf(path)).all) return;
-  const store = new SqliteStore({ path, cacheKiB: 1024 });
+  const store = (await engine.load()).openStore({ path, cacheKiB: 1024 });
   const isBlank =
     isEmpty(store) && ['topology', 'signature', 'origin'].every((name) => !store.readMeta(name));
   store.close();
-  if (isBlank) removeStore(path);
+  if (isBlank) removeStore(engine.files, path);
 }
 
-function removeStore(path: string): void {
-  const sideFiles = [
-    watermarkPathOf(path),
-    mirrorPathOf(path),
-    corruptMarkerPathOf(path),
-    ballastPathOf(path),
-  ];
-  for (const file of [`${path}-wal`, `${path}-shm`, ...sideFiles, path]) rmSync(file, { force: true });
+function removeStore({ logs, strayFiles, sideFiles }: StoreFiles, path: string): void {
+  for (const pathOf of [
+    ...logs,
+    ...strayFiles,
+    ...sideFiles,
+    mirrorPathOf,
+    corruptMarkerPathOf,
+    ballastPathOf,
+  ])
+    rmSync(pathOf(path), { force: true });
+  rmSync(path, { force: true });
 }
 
 function noSpaceError({ dataDir, parts }: RestoreOptions): BackupUnusable {

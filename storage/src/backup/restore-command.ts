@@ -15,8 +15,8 @@ import { rangeOf } from '@circlet/shared/merkle/range.ts';
 import { planPlacement } from '@circlet/shared/placement/planner.ts';
 import type { Locator } from '../core/store/store.ts';
 import { hasDeparted } from '../departure.ts';
+import { DEFAULT_ENGINE } from '../engines/default-engine.ts';
 import { restoreOnlyOptions, restoreOptions, storageOptions } from '../options.ts';
-import { STORE_FILE } from '../sqlite/store-file.ts';
 import { clusterMarkOf } from './manifest.ts';
 import { parseClusterBackupPath } from './names.ts';
 import { locationOf, type NodeBackup } from './read-backup.ts';
@@ -60,10 +60,10 @@ export async function restore(args: readonly string[]): Promise<void> {
     );
   const founders = foundersOf(options);
   const isOfCluster = more.length > 0 || parseClusterBackupPath(first) !== undefined;
-  // Imported lazily because it loads node:sqlite, which the memory engine does not need.
-  if (isOfCluster) (await import('./restore-backup.ts')).removeBlankStore(dataDir);
+  // Imported lazily because the lock loads a library that the memory engine does not need.
+  if (isOfCluster) await (await import('./restore-backup.ts')).removeBlankStore(DEFAULT_ENGINE, dataDir);
   // A node that has its store must start even while the backups cannot be reached.
-  const store = join(dataDir, STORE_FILE);
+  const store = join(dataDir, DEFAULT_ENGINE.files.name);
   if (ifAny && existsSync(store)) return skip(`${store} exists`);
   if (ifAny && hasDeparted(dataDir)) return skip(`${name} has left the cluster`);
   if (ifAny && isOfCluster && founders.length > 0 && !founders.includes(name))
@@ -154,5 +154,5 @@ async function fill(
 ): Promise<number> {
   const { clusterKey } = readSecrets(secretsFile);
   const { restoreBackup } = await import('./restore-backup.ts');
-  return await restoreBackup({ parts, dataDir, clusterKey, replicas, mergeForeign, ...how });
+  return await restoreBackup(DEFAULT_ENGINE, { parts, dataDir, clusterKey, replicas, mergeForeign, ...how });
 }

@@ -22,7 +22,7 @@ export interface Engine {
   readonly isStoreMissing: boolean;
   /**
    * Commits a group that has written something. With `mayDefer`, on a slow disk it may return before the sync, and
-   * leave that to the caller. Fails with {@link StoreMissing} unless the next start would find the commit.
+   * leave that to the caller. Fails with `StoreMissing` unless the next start would find the commit.
    */
   commit(mayDefer: boolean): UnsyncedCommit | undefined;
   /** Free space on the engine's disk, in bytes; undefined if it uses no disk, or has lost it. */
@@ -41,11 +41,6 @@ export interface Engine {
   /** Starts background maintenance, which runs between commit groups until `close`. */
   startMaintenance(slices: HostSlices, fatal: (error: unknown) => void): void;
   close(): void;
-}
-
-/** The error of a commit that must not be acknowledged, because the store's files are no longer at their paths. */
-export class StoreMissing extends Error {
-  override name = 'StoreMissing';
 }
 
 /** Opens an engine for one run of a pod. */

@@ -1,7 +1,7 @@
 import type { DatabaseSync, StatementSync } from 'node:sqlite';
 import { RING_END, type Table } from '../core/store/store.ts';
 import { type Chain, decodeChain, NO_CHAIN } from './chain.ts';
-import { StoreDamaged } from './errors.ts';
+import { StoreDamaged } from '../engines/errors.ts';
 import { BtreeOrderCheck } from './integrity/btree-order-check.ts';
 import { BLOB_OR_NULL, RowScanner } from './row-scanner.ts';
 

@@ -1,9 +1,10 @@
 import type { DatabaseSync, StatementSync } from 'node:sqlite';
 import { MIRRORED_RECORDS, type UnsyncedCommit } from '../core/store/store.ts';
 import { CheckpointSchedule } from './checkpoint-schedule.ts';
-import { asFailedSync, asStoreError, isDiskFull, StoreDamaged, StoreUnusable } from './errors.ts';
+import { StoreDamaged, StoreUnusable } from '../engines/errors.ts';
+import { asFailedSync, asStoreError, isDiskFull } from './errors.ts';
 import type { FileSize } from './file-size.ts';
-import { MetaMirror, mirrorPathOf } from './integrity/meta-mirror.ts';
+import { MetaMirror, mirrorPathOf } from '../engines/durable/meta-mirror.ts';
 import { walPathOf, WalWatermark } from './integrity/wal-watermark.ts';
 import { MetaTable } from './meta-table.ts';
 import { pragma } from './store-format.ts';

@@ -8,9 +8,9 @@ import { bytes, everything, got, put, inTransaction } from '../../testing/store-
 import { ackedIn, locatorOf, storedWrites, valueOf } from '../../testing/sqlite/committer.ts';
 import { COMMITTER, works } from '../../testing/sqlite/programs.ts';
 import { isDiskFull, isFatalStoreError } from './errors.ts';
-import { MetaMirror, mirrorPathOf } from './integrity/meta-mirror.ts';
+import { MetaMirror, mirrorPathOf } from '../engines/durable/meta-mirror.ts';
 import { WalWatermark } from './integrity/wal-watermark.ts';
-import { blockBytes } from './disk-space.ts';
+import { blockBytes } from '../engines/durable/disk-space.ts';
 import { SqliteStore } from './sqlite-store.ts';
 
 const directory = temporaryFolder();

@@ -1,7 +1,8 @@
 import { accessSync, constants } from 'node:fs';
 import { dirname } from 'node:path';
 import { StoreOutdated } from '../core/store/store.ts';
-import { isOutOfSpace, probeFindsNoSpace } from './disk-space.ts';
+import { isOutOfSpace, probeFindsNoSpace } from '../engines/durable/disk-space.ts';
+import { StoreDamaged, StoreUnusable } from '../engines/errors.ts';
 
 /** SQLite primary result codes after which nothing this process knows of the file can be trusted. */
 const FATAL_CODES = new Set([
@@ -25,19 +26,6 @@ const SQLITE_ERROR = 1;
 const SQLITE_BUSY = 5;
 const SQLITE_READONLY = 8;
 const SQLITE_FULL = 13;
-
-/** The file cannot be used as it is; the message says what to do. */
-export class StoreUnusable extends Error {
-  override name = 'StoreUnusable';
-}
-
-/**
- * The file is corrupt and none of its content can be trusted. The node should start again with an empty
- * store.
- */
-export class StoreDamaged extends StoreUnusable {
-  override name = 'StoreDamaged';
-}
 
 /**
  * Returns whether SQLite, a checksum or the cluster has found the file itself to be bad, so that a restart

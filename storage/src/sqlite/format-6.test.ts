@@ -5,7 +5,7 @@ import { gunzipSync } from 'node:zlib';
 import { temporaryFolder } from '@circlet/shared/testing/temporary-folder.ts';
 import { expect, it } from 'vitest';
 import { got } from '../../testing/store-conformance.ts';
-import { StoreDamaged } from './errors.ts';
+import { StoreDamaged } from '../engines/errors.ts';
 import { rowsInJournal } from './format-6.ts';
 import { SqliteStore } from './sqlite-store.ts';
 import { formatOf } from './store-format.ts';

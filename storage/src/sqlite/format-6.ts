@@ -1,7 +1,7 @@
 import type { DatabaseSync } from 'node:sqlite';
 import { RING_END } from '../core/store/store.ts';
 import { prepareQuery } from './chain-table.ts';
-import { StoreDamaged } from './errors.ts';
+import { StoreDamaged } from '../engines/errors.ts';
 
 /**
  * Reads the journal of format 6, which that release leaves behind when it is killed. It holds rows that are newer

@@ -11,7 +11,7 @@ import { at, bytes, inTransaction } from '../../testing/store-conformance.ts';
 import { MemoryStore } from '../core/store/memory-store.ts';
 import type { Store } from '../core/store/store.ts';
 import { downgrade } from '../downgrade-command.ts';
-import { StoreDamaged } from './errors.ts';
+import { StoreDamaged } from '../engines/errors.ts';
 import { formatOf } from './store-format.ts';
 import { fill, keysOf } from '../../testing/rows.ts';
 import { Scrub } from '../core/scrub/scrub.ts';

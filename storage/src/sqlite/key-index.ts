@@ -2,7 +2,7 @@ import type { DatabaseSync, StatementSync } from 'node:sqlite';
 import { equalBytes } from '@circlet/shared/codec/bytes.ts';
 import type { Locator } from '../core/store/store.ts';
 import { prepareQuery } from './chain-table.ts';
-import { StoreDamaged } from './errors.ts';
+import { StoreDamaged } from '../engines/errors.ts';
 import { formatOf, FORMATS, markFormat } from './store-format.ts';
 
 /** Only tests change these. None of them affects what is read. */

@@ -6,7 +6,7 @@ import { cases } from '@circlet/shared/testing/cases.ts';
 import { temporaryFolder } from '@circlet/shared/testing/temporary-folder.ts';
 import { expect, it } from 'vitest';
 import { bytes, inTransaction } from '../../testing/store-conformance.ts';
-import { StoreDamaged } from './errors.ts';
+import { StoreDamaged } from '../engines/errors.ts';
 import { withChecksum } from './integrity/checksum.ts';
 import { PAGE_BYTES, SqliteStore } from './sqlite-store.ts';
 

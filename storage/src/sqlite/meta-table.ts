@@ -1,5 +1,5 @@
 import type { DatabaseSync, StatementSync } from 'node:sqlite';
-import { StoreDamaged } from './errors.ts';
+import { StoreDamaged } from '../engines/errors.ts';
 import { verifyChecksum, withChecksum } from './integrity/checksum.ts';
 
 /** Lists the names of the records, none of which is ever deleted. Earlier releases add records without listing them. */

@@ -8,10 +8,11 @@ import { works } from '../../testing/sqlite/programs.ts';
 import { bytes, inTransaction } from '../../testing/store-conformance.ts';
 import { RING_END } from '../core/store/store.ts';
 import type { Engine } from '../engines/engine.ts';
-import { sqliteEngine } from '../engines/sqlite.ts';
+import { sqliteEngine } from './sqlite-engine.ts';
 import { HostSlices } from '../engines/host-slices.ts';
-import { Reserve } from './reserve.ts';
+import { Reserve } from '../engines/durable/reserve.ts';
 import { SqliteStore } from './sqlite-store.ts';
+import { spaceOf } from './store-space.ts';
 
 const volume = join(temporaryFolder(), 'volume');
 mkdirSync(volume);
@@ -122,7 +123,7 @@ describe.skipIf(!canMount)('the reserve of a volume', () => {
   it('a store learns of a quota from a failed write, and forgets it when it is raised', () => {
     const path = join(volume, 'quota.sqlite');
     const store = new SqliteStore({ path, cacheKiB: 1024, checkpointFrames: 32 });
-    const reserve = new Reserve(store, path);
+    const reserve = new Reserve(store, spaceOf(store, path), path);
     const reported = { totalBytes: 1e12, freeBytes: 1e12 };
     reserve.measure(() => reported);
     expect(() => {

@@ -12,7 +12,8 @@ import { at, bytes, conforms, everything, got, put, inTransaction } from '../../
 import type { Locator, Store, Table } from '../core/store/store.ts';
 import { connectionOf } from '../../testing/sqlite/connection.ts';
 import { COMMITTER } from '../../testing/sqlite/programs.ts';
-import { isFatalStoreError, StoreUnusable } from './errors.ts';
+import { StoreUnusable } from '../engines/errors.ts';
+import { isFatalStoreError } from './errors.ts';
 import { SqliteStore } from './sqlite-store.ts';
 
 const directory = temporaryFolder();

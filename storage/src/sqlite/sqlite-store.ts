@@ -14,10 +14,12 @@ import {
   type Store,
   type Table,
 } from '../core/store/store.ts';
+import { StoreLock } from '../engines/durable/store-lock.ts';
 import { type Chain, decodeChain, encodeChain, withEntry, withoutKey } from './chain.ts';
 import { ChainTable } from './chain-table.ts';
 import { CommitPath } from './commit-path.ts';
-import { isDiskFull, quotaAsFull, StoreUnusable, toOpenError } from './errors.ts';
+import { StoreUnusable } from '../engines/errors.ts';
+import { isDiskFull, quotaAsFull, toOpenError } from './errors.ts';
 import { FileSize } from './file-size.ts';
 import { WalWatermark } from './integrity/wal-watermark.ts';
 import { dropJournal, rowsInJournal } from './format-6.ts';
@@ -25,8 +27,8 @@ import { IntentTable } from './intent-table.ts';
 import { KeyIndex, type RunSizes } from './key-index.ts';
 import { SlowReads } from './prefetch/slow-reads.ts';
 import { loadCount, saveCount } from './saved-count.ts';
+import { SQLITE_FILES } from './store-file.ts';
 import { formatOf, FORMATS, isNewStore, markFormat, markStore } from './store-format.ts';
-import { StoreLock } from './store-lock.ts';
 
 export const PAGE_BYTES = 4096;
 
@@ -94,7 +96,7 @@ export class SqliteStore implements Store {
   }: SqliteOptions) {
     const isFile = path !== ':memory:';
     this.file = isFile ? path : undefined;
-    this.lock = isFile ? new StoreLock(path) : undefined;
+    this.lock = isFile ? new StoreLock(SQLITE_FILES, path) : undefined;
     const isWalTruncated = isFile && this.isWalTruncated(path);
     this.database = new DatabaseSync(path);
     let commits: CommitPath | undefined;

@@ -6,6 +6,7 @@ import { expect, it, onTestFinished } from 'vitest';
 import { COMMITTER, works } from '../../testing/sqlite/programs.ts';
 import { Directory } from '../backup/repository/directory.ts';
 import { restoreBackup } from '../backup/restore-backup.ts';
+import { SQLITE } from './definition.ts';
 import { SqliteStore } from './sqlite-store.ts';
 
 /** Root gives up its right to ignore a file's mode. */
@@ -38,7 +39,9 @@ it.skipIf(!isRoot)('a store, a restore and a backup name a read-only file system
   const dataDir = join(mounted('ro'), 'new', 'data');
   const message = `${dataDir}: the file system is read-only`;
   expect(() => open(dataDir)).toThrow(message);
-  await expect(restoreBackup({ dataDir, parts: [], clusterKey: [0, 0, 0, 0] })).rejects.toThrow(message);
+  await expect(restoreBackup(SQLITE, { dataDir, parts: [], clusterKey: [0, 0, 0, 0] })).rejects.toThrow(
+    message,
+  );
   await expect(new Directory(dataDir).write('a/rows', [])).rejects.toThrow(message);
 });
 

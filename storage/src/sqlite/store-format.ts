@@ -1,5 +1,5 @@
 import type { DatabaseSync } from 'node:sqlite';
-import { StoreDamaged, StoreUnusable } from './errors.ts';
+import { StoreDamaged, StoreUnusable } from '../engines/errors.ts';
 import { withChecksum, verifyChecksum } from './integrity/checksum.ts';
 
 /**

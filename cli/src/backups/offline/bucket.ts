@@ -32,7 +32,8 @@ import { filledStore } from '@circlet/storage/backup/restore-backup.ts';
 import { locate } from '@circlet/storage/core/hints/hint-ledger.ts';
 import { decodeRow, stateOf } from '@circlet/storage/core/store/row.ts';
 import type { Locator, Store } from '@circlet/storage/core/store/store.ts';
-import { isOutOfSpace } from '@circlet/storage/sqlite/disk-space.ts';
+import { DEFAULT_ENGINE } from '@circlet/storage/engines/default-engine.ts';
+import { isOutOfSpace } from '@circlet/storage/engines/durable/disk-space.ts';
 import { EXIT } from '../../output/exit-codes.ts';
 import { Failure, fileFailure } from '../../output/failure.ts';
 import { sayWarning } from '../../output/terminal.ts';
@@ -120,9 +121,11 @@ async function mergedStore(
   // Nothing compares this store's digests, so it needs no secret.
   const clusterKey = sipKey(new Uint8Array(16));
   const store = await withProgress(parts, (progress) =>
-    filledStore(join(folder, 'store'), { parts, clusterKey, includes, progress }).catch((error: unknown) => {
-      throw isScratchFault(error) ? scratchFailure(error) : error;
-    }),
+    filledStore(DEFAULT_ENGINE, join(folder, 'store'), { parts, clusterKey, includes, progress }).catch(
+      (error: unknown) => {
+        throw isScratchFault(error) ? scratchFailure(error) : error;
+      },
+    ),
   );
   scratch.defer(() => store.close());
   return store;
@@ -167,9 +170,12 @@ function scratchFolder(): string {
   }
 }
 
-/** Only SQLite's errors have an `errcode`, and reading a backup uses neither SQLite nor space. */
+/** Reading a backup uses neither the engine nor space. */
 function isScratchFault(error: unknown): boolean {
-  return error instanceof Error && ('errcode' in error || isOutOfSpace(error) || isScratchFault(error.cause));
+  return (
+    error instanceof Error &&
+    (DEFAULT_ENGINE.isLibraryError(error) || isOutOfSpace(error) || isScratchFault(error.cause))
+  );
 }
 
 function scratchFailure(error: unknown): Failure {

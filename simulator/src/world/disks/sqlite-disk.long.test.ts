@@ -16,7 +16,7 @@ import {
 import type { Locator, Store, Table } from '@circlet/storage/core/store/store.ts';
 import { committedWal } from './committed-wal.ts';
 import { connectionOf } from '@circlet/storage/testing/sqlite/connection.ts';
-import { StoreUnusable } from '@circlet/storage/sqlite/errors.ts';
+import { StoreUnusable } from '@circlet/storage/engines/errors.ts';
 import { SqliteStore } from '@circlet/storage/sqlite/sqlite-store.ts';
 import { afterEach, describe, expect, it } from 'vitest';
 import { scratch } from './scratch.ts';

@@ -12,9 +12,10 @@ import { DatabaseSync } from 'node:sqlite';
 import { assert, must } from '@circlet/shared/assert.ts';
 import type { Store, UnsyncedCommit } from '@circlet/storage/core/store/store.ts';
 import { decodeChain } from '@circlet/storage/sqlite/chain.ts';
+import { SQLITE } from '@circlet/storage/sqlite/definition.ts';
 import { type CommittedWal, FRAME_HEADER, WAL_HEADER } from '@circlet/storage/sqlite/integrity/wal.ts';
 import { committedWal } from './committed-wal.ts';
-import { openOrQuarantine, markIfCorrupt } from '@circlet/storage/sqlite/integrity/quarantine.ts';
+import { openOrQuarantine, markIfCorrupt } from '@circlet/storage/engines/durable/quarantine.ts';
 import { SqliteStore } from '@circlet/storage/sqlite/sqlite-store.ts';
 import type { Disk } from '../disk.ts';
 import { rowRanges } from './row-ranges.ts';
@@ -77,6 +78,7 @@ export class SqliteDisk implements Disk {
     // the same id again here, where a real one draws a new id.
     const path = this.path(FILE);
     this.store = openOrQuarantine(
+      SQLITE,
       path,
       () => this.openOrCreate(),
       () => void this.quarantined++,
@@ -85,7 +87,7 @@ export class SqliteDisk implements Disk {
   }
 
   recordFailure(error: unknown): void {
-    markIfCorrupt(this.path(FILE), error);
+    markIfCorrupt(SQLITE, this.path(FILE), error);
   }
 
   /** Kills the process and rewrites the main file and the WAL with `change`. */

@@ -12,7 +12,7 @@ import type { StorageEffect, StorageEvent, StorageTimer } from '@circlet/storage
 import { StorageNode } from '@circlet/storage/core/node.ts';
 import { Overtaking } from '@circlet/storage/core/replica/overtaking.ts';
 import type { Locator } from '@circlet/storage/core/store/store.ts';
-import { isCorruption, isDiskFull, isFatalStoreError } from '@circlet/storage/sqlite/errors.ts';
+import { isCorruption, isDiskFull, isFatalStoreError } from '../disks/disk-errors.ts';
 import type { Disk } from '../disk.ts';
 import { FaultyStore } from '../disks/faulty-store.ts';
 import { Hardware } from '../disks/hardware.ts';

@@ -4,8 +4,9 @@ import { DatabaseSync } from 'node:sqlite';
 import { temporaryFolder } from '@circlet/shared/testing/temporary-folder.ts';
 import { expect, it } from 'vitest';
 import { locatorOf } from '../../../testing/sqlite/committer.ts';
-import { openOrQuarantine, markIfCorrupt } from './quarantine.ts';
-import { StoreDamaged, StoreUnusable } from '../errors.ts';
+import { openOrQuarantine, markIfCorrupt } from '../../engines/durable/quarantine.ts';
+import { StoreDamaged, StoreUnusable } from '../../engines/errors.ts';
+import { SQLITE } from '../definition.ts';
 import { SqliteStore } from '../sqlite-store.ts';
 
 const fresh = () => join(temporaryFolder(), 'store.sqlite');
@@ -17,6 +18,7 @@ function openWithQuarantine(path: string): {
 } {
   const aside: string[] = [];
   const store = openOrQuarantine(
+    SQLITE,
     path,
     () => open(path),
     (to) => aside.push(to),
@@ -79,11 +81,11 @@ it.each<[string, (bytes: Buffer) => Buffer]>([
 it('a store found corrupt while in use is quarantined at the next start', () => {
   const path = fresh();
   filled(path);
-  markIfCorrupt(path, new Error('something else'));
+  markIfCorrupt(SQLITE, path, new Error('something else'));
   const intact = openWithQuarantine(path);
   expect(intact.aside).toEqual([]);
   intact.store.close();
-  markIfCorrupt(path, Object.assign(new Error('database disk image is malformed'), { errcode: 11 }));
+  markIfCorrupt(SQLITE, path, Object.assign(new Error('database disk image is malformed'), { errcode: 11 }));
   const { store, aside } = openWithQuarantine(path);
   expect(store.count('rows')).toBe(0);
   expect(aside).toEqual([`${path}.damaged`]);
@@ -97,7 +99,7 @@ it('a quarantined file survives a crash in the middle of the quarantine', () => 
   const path = fresh();
   filled(path);
   const bytes = readFileSync(path);
-  markIfCorrupt(path, Object.assign(new Error('database disk image is malformed'), { errcode: 11 }));
+  markIfCorrupt(SQLITE, path, Object.assign(new Error('database disk image is malformed'), { errcode: 11 }));
   renameSync(path, `${path}.damaged`);
   const { store } = openWithQuarantine(path);
   expect(store.count('rows')).toBe(0);

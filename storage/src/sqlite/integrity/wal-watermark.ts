@@ -13,7 +13,7 @@ import type { DatabaseSync, StatementSync } from 'node:sqlite';
 import { crc32 } from 'node:zlib';
 import type { CheckpointSchedule } from '../checkpoint-schedule.ts';
 import { type CommittedWal, readCommittedWal, FRAME_HEADER, WAL_HEADER } from './wal.ts';
-import { readSynced } from './read-synced.ts';
+import { readSynced } from '../../engines/durable/read-synced.ts';
 
 /**
  * Records, in a separate file, how far the WAL has been acknowledged, and runs the checkpoints.

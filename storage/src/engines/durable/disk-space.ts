@@ -1,7 +1,7 @@
 import { closeSync, fsyncSync, openSync, rmSync, writeSync } from 'node:fs';
 import { constants } from 'node:os';
 
-/** Larger than the few blocks that a failed SQLite write can leave free. */
+/** Larger than the few blocks that a failed write can leave free. */
 const PROBE_BYTES = 256 * 1024;
 
 /**

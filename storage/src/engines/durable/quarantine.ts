@@ -1,8 +1,9 @@
 import { existsSync, renameSync, rmSync, writeFileSync } from 'node:fs';
+import type { DurableEngine, StoreFiles } from './durable-engine.ts';
 import { mirrorPathOf } from './meta-mirror.ts';
-import { watermarkPathOf } from './wal-watermark.ts';
-import { StoreLock } from '../store-lock.ts';
-import { isCorruption } from '../errors.ts';
+import { StoreLock } from './store-lock.ts';
+
+type QuarantineRules = Pick<DurableEngine, 'files' | 'isCorruption'>;
 
 /**
  * Opens the store, first quarantining its file if that is corrupt. The file is neither repaired nor deleted.
@@ -10,24 +11,25 @@ import { isCorruption } from '../errors.ts';
  * stays for an operator, in case the other replicas have lost the data too. Only the latest quarantined file
  * is kept.
  *
- *     store.sqlite  --corrupt-->  store.sqlite.damaged
+ *     STORE  --corrupt-->  STORE.damaged
  */
 export function openOrQuarantine<T>(
+  engine: QuarantineRules,
   path: string,
   open: () => T,
   onQuarantine: (path: string, why: string) => void,
 ): T {
   if (existsSync(corruptMarkerPathOf(path))) {
-    quarantine(path);
+    quarantine(engine.files, path);
     onQuarantine(quarantinePathOf(path), 'it was found damaged while it was in use');
   }
   try {
     return open();
   } catch (error) {
-    if (!isCorruption(error)) throw error;
+    if (!engine.isCorruption(error)) throw error;
     // Write the marker first, so that the next boot finishes the job if this one crashes.
-    markIfCorrupt(path, error);
-    quarantine(path);
+    markIfCorrupt(engine, path, error);
+    quarantine(engine.files, path);
     onQuarantine(quarantinePathOf(path), error instanceof Error ? error.message : String(error));
     return open();
   }
@@ -37,8 +39,8 @@ export function openOrQuarantine<T>(
  * Called with a fatal error. If it shows corruption, leaves a marker that makes the next boot quarantine the
  * file.
  */
-export function markIfCorrupt(path: string, error: unknown): void {
-  if (!isCorruption(error)) return;
+export function markIfCorrupt(engine: QuarantineRules, path: string, error: unknown): void {
+  if (!engine.isCorruption(error)) return;
   try {
     writeFileSync(corruptMarkerPathOf(path), String(error));
   } catch {
@@ -46,25 +48,25 @@ export function markIfCorrupt(path: string, error: unknown): void {
   }
 }
 
-function quarantine(path: string): void {
-  const lock = new StoreLock(path);
+function quarantine(files: StoreFiles, path: string): void {
+  const lock = new StoreLock(files, path);
   try {
-    moveFiles(path);
+    moveFiles(files, path);
   } finally {
     lock.release();
   }
 }
 
-function moveFiles(path: string): void {
+function moveFiles(files: StoreFiles, path: string): void {
   // If the file is missing, an interrupted quarantine has already moved it, and that copy must be kept.
   if (existsSync(path)) {
-    rmSync(`${quarantinePathOf(path)}-wal`, { force: true });
+    for (const logOf of files.logs) rmSync(logOf(quarantinePathOf(path)), { force: true });
     renameSync(path, quarantinePathOf(path));
   }
-  if (existsSync(`${path}-wal`)) renameSync(`${path}-wal`, `${quarantinePathOf(path)}-wal`);
-  rmSync(`${path}-shm`, { force: true });
-  for (const file of [watermarkPathOf(path), mirrorPathOf(path)]) rmSync(file, { force: true });
-  rmSync(corruptMarkerPathOf(path), { force: true });
+  for (const logOf of files.logs)
+    if (existsSync(logOf(path))) renameSync(logOf(path), logOf(quarantinePathOf(path)));
+  for (const pathOf of [...files.strayFiles, ...files.sideFiles, mirrorPathOf, corruptMarkerPathOf])
+    rmSync(pathOf(path), { force: true });
 }
 
 const quarantinePathOf = (path: string) => `${path}.damaged`;

@@ -1,13 +1,35 @@
-import { statSync } from 'node:fs';
-import type { SpaceUse } from '../core/store/store.ts';
+import type { SpaceUse } from '../../core/store/store.ts';
 import { Ballast } from './ballast.ts';
 import { probeFindsNoSpace } from './disk-space.ts';
-import { walPathOf } from './integrity/wal-watermark.ts';
-import type { SqliteStore } from './sqlite-store.ts';
 
 export interface VolumeSpace {
   readonly totalBytes: number;
   readonly freeBytes: number;
+}
+
+/** What the reserve needs of an open store. */
+export interface ReservedStore {
+  readOnly: boolean;
+  /** The space that the writes since opening can have taken. */
+  readonly bytesWritten: number;
+  /** The space that the data takes, without free pages. */
+  bytes(): number;
+  /** Returns whether the disk accepts a commit of this size. */
+  canWrite(bytes: number): boolean;
+}
+
+/** The space that a store's files take, and the ways to limit it. */
+export interface StoreSpace {
+  /** The size on disk, without the WAL. */
+  fileBytes(): number;
+  /** What `fileBytes` will be after a checkpoint. */
+  checkpointedBytes(): number;
+  walBytes(): number;
+  checkpoint(): void;
+  /** Checkpoints, and returns the WAL's space to the volume. */
+  emptyWal(): void;
+  /** Tells the store whether the volume needs its free pages. */
+  setSpaceNeeded(isNeeded: boolean): void;
 }
 
 const MIB = 1024 * 1024;
@@ -30,7 +52,8 @@ function reserveOf(volumeBytes: number): number {
  */
 export class Reserve {
   isFull = false;
-  private readonly store: SqliteStore;
+  private readonly store: ReservedStore;
+  private readonly space: StoreSpace;
   private readonly path: string;
   private readonly ballast: Ballast;
   private bytes = 0;
@@ -43,8 +66,9 @@ export class Reserve {
   /** The size of the store's files at which a write failed although the volume had space. */
   private quotaBytes = Number.POSITIVE_INFINITY;
 
-  constructor(store: SqliteStore, path: string) {
+  constructor(store: ReservedStore, space: StoreSpace, path: string) {
     this.store = store;
+    this.space = space;
     this.path = path;
     this.ballast = new Ballast(path);
   }
@@ -68,7 +92,7 @@ export class Reserve {
 
   /** Must not be called inside a commit group. `volume` returns the space at the time of each call. */
   measure(volume: () => VolumeSpace): void {
-    const { store, ballast } = this;
+    const { store, space, ballast } = this;
     this.bytes = reserveOf(Math.min(volume().totalBytes, this.quotaBytes));
     const spare = this.spareBytes(volume());
     // A checkpoint can add the whole WAL to the file, and until it succeeds the WAL only grows.
@@ -80,8 +104,8 @@ export class Reserve {
     if (spare < 2 * this.bytes && this.walBytes < claim) store.canWrite(claim);
 
     const spareAfter = this.spareBytes(volume());
-    store.size.isSpaceNeeded = spareAfter < 2 * this.bytes;
-    this.roomBytes = spareAfter + store.size.fileBytes - store.bytes();
+    space.setSpaceNeeded(spareAfter < 2 * this.bytes);
+    this.roomBytes = spareAfter + space.checkpointedBytes() - store.bytes();
     this.isFull = store.readOnly || this.roomBytes < (this.isFull ? 9 / 8 : 1) * this.bytes;
     this.walRoomBytes = spareAfter - ballast.bytes + this.walBytes;
     const margin = Math.min(spareAfter - ballast.bytes, this.roomBytes - this.bytes);
@@ -108,27 +132,24 @@ export class Reserve {
 
   /** After a checkpoint, commits reuse the WAL's space. */
   private limitWal(): void {
-    const { store } = this;
-    const hasChanged = store.bytesWritten > this.measuredAt || store.size.fileBytes !== sizeOf(this.path);
-    if (this.walBytes > this.bytes / 2) store.commits.emptyWal();
-    else if (hasChanged || store.readOnly) store.commits.checkpoint();
+    const { store, space } = this;
+    const hasChanged =
+      store.bytesWritten > this.measuredAt || space.checkpointedBytes() !== space.fileBytes();
+    if (this.walBytes > this.bytes / 2) space.emptyWal();
+    else if (hasChanged || store.readOnly) space.checkpoint();
   }
 
   /** Returns the space that the volume would have after a checkpoint, without the ballast. */
   private spareBytes({ freeBytes }: VolumeSpace): number {
     const free = Math.min(freeBytes, this.quotaBytes - this.ownBytes);
-    return free + this.ballast.bytes - (this.store.size.fileBytes - sizeOf(this.path));
+    return free + this.ballast.bytes - (this.space.checkpointedBytes() - this.space.fileBytes());
   }
 
   private get walBytes(): number {
-    return sizeOf(walPathOf(this.path));
+    return this.space.walBytes();
   }
 
   private get ownBytes(): number {
-    return sizeOf(this.path) + this.walBytes + this.ballast.bytes;
+    return this.space.fileBytes() + this.walBytes + this.ballast.bytes;
   }
-}
-
-function sizeOf(path: string): number {
-  return statSync(path, { throwIfNoEntry: false })?.size ?? 0;
 }

@@ -1,18 +1,21 @@
 import { DatabaseSync } from 'node:sqlite';
-import { toOpenError } from './errors.ts';
+import { toOpenError } from '../../sqlite/errors.ts';
+import type { StoreFiles } from './durable-engine.ts';
 import { ensureWritable, lockPathOf } from './store-access.ts';
 
 /**
- * Gives one process exclusive access to a store's files. SQLite's own lock comes too late, because the WAL is
- * examined before SQLite opens the file. Without this lock, another process's half-written WAL could look
+ * Gives one process exclusive access to a store's files. A library's own lock comes too late, because the WAL is
+ * examined before the library opens the store. Without this lock, another process's half-written WAL could look
  * corrupt, and its live store would be quarantined.
+ *
+ * The lock is an empty SQLite database whatever the engine, because Node has no other file lock.
  */
 export class StoreLock {
   private readonly file: DatabaseSync;
 
   /** Creates the directory. Throws if this process may not write the files, or another holds the lock. */
-  constructor(path: string) {
-    ensureWritable(path);
+  constructor(files: StoreFiles, path: string) {
+    ensureWritable(files, path);
     this.file = new DatabaseSync(lockPathOf(path));
     try {
       // A journal file would need space, and the disk may be full.

@@ -1,0 +1,51 @@
+import type { Store } from '../../core/store/store.ts';
+import type { OpenEngine } from '../engine.ts';
+
+/**
+ * An engine that keeps its store in a data directory, as restores, quarantine and other work on a closed store see it.
+ * Only `load` loads the engine's library, so a process that opens no store runs without it.
+ */
+export interface DurableEngine {
+  readonly files: StoreFiles;
+  /** Returns whether the error shows the store itself to be bad, so that a restart would not help. */
+  isCorruption(error: unknown): boolean;
+  /** Returns whether work on the store at `path` has failed for lack of space. */
+  isDiskFull(error: unknown, path: string): boolean;
+  isLibraryError(error: Error): boolean;
+  load(): Promise<LoadedEngine>;
+}
+
+export interface LoadedEngine {
+  /** Opening the result quarantines a corrupt store, and throws `StoreUnusable` if the store is foreign or in use. */
+  forNode(options: EngineOptions): OpenEngine;
+  /** Locks and opens a store, or creates it, without quarantine, reserve or maintenance. */
+  openStore(options: StoreOptions): Store;
+  /** Converts a closed store to the format that earlier releases can open, and returns that format. */
+  downgrade(path: string, progress: (done: string) => void): number;
+}
+
+export interface EngineOptions {
+  readonly dataDir: string;
+  readonly cacheKiB: number;
+}
+
+export interface StoreOptions {
+  readonly path: string;
+  readonly cacheKiB: number;
+  /** Returns the 16-byte disk id for a new store. Random by default. */
+  readonly newDisk?: () => Uint8Array;
+}
+
+/** An engine's own files. Those of the lock, the mirror, the ballast and quarantine are not among them. */
+export interface StoreFiles {
+  /** The store's name in the data directory. The names of all its other files begin with it. */
+  readonly name: string;
+  /** These hold commits, so quarantine keeps them. Closing the store removes them, unless the disk is full. */
+  readonly logs: readonly PathOf[];
+  /** These describe one store, and must not outlast it. */
+  readonly sideFiles: readonly PathOf[];
+  /** Other programs leave these beside a store. They are deleted with it, and need not be writable. */
+  readonly strayFiles: readonly PathOf[];
+}
+
+type PathOf = (storePath: string) => string;

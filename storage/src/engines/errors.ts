@@ -1,0 +1,17 @@
+/** The store cannot be used as it is; the message says what to do. */
+export class StoreUnusable extends Error {
+  override name = 'StoreUnusable';
+}
+
+/**
+ * The store is corrupt and none of its content can be trusted. The node should start again with an empty
+ * store.
+ */
+export class StoreDamaged extends StoreUnusable {
+  override name = 'StoreDamaged';
+}
+
+/** The error of a commit that must not be acknowledged, because the store's files are no longer at their paths. */
+export class StoreMissing extends Error {
+  override name = 'StoreMissing';
+}

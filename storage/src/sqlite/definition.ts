@@ -1,0 +1,16 @@
+import type { DurableEngine } from '../engines/durable/durable-engine.ts';
+import { asStoreError, isCorruption, isDiskFull } from './errors.ts';
+import { SQLITE_FILES } from './store-file.ts';
+
+export const SQLITE: DurableEngine = {
+  files: SQLITE_FILES,
+  isCorruption,
+  isDiskFull: (error, path) => isDiskFull(asStoreError(error, path)),
+  isLibraryError: (error) => 'errcode' in error,
+  async load() {
+    const { sqliteEngine } = await import('./sqlite-engine.ts');
+    const { SqliteStore } = await import('./sqlite-store.ts');
+    const { downgrade } = await import('./downgrade.ts');
+    return { forNode: sqliteEngine, openStore: (options) => new SqliteStore(options), downgrade };
+  },
+};
