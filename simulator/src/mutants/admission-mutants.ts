@@ -7,33 +7,6 @@ const ALONE = 'simulator/src/scenarios/admission/alone.long.test.ts';
 /** Bugs that let one application slow another, or that slow an application which is alone. */
 export const ADMISSION_MUTANTS: readonly Mutant[] = [
   {
-    name: 'queues-stay-long',
-    breaks: 'rule 58: a quiet request queues behind a flood at the nodes',
-    file: 'coordinator/src/core/admission/activity.ts',
-    from: 'QUIET_RATIO * quietest < this.busiest',
-    to: 'QUIET_RATIO * quietest < 0',
-    killedBy: { file: FAIRNESS, title: 'no quiet request fails or queues behind puts' },
-  },
-  {
-    name: 'onset-goes-unnoticed',
-    breaks: 'rule 58: a flood fills the nodes before the next tick',
-    file: 'coordinator/src/core/admission/dispatcher.ts',
-    from: 'this.weightSinceTick >= this.resizeAtWeight',
-    to: 'this.weightSinceTick < 0',
-    killedBy: { file: FAIRNESS, title: 'a burst is held back before the next tick' },
-  },
-  {
-    name: 'coordinators-keep-to-themselves',
-    breaks: 'rule 58: a flood ignores the quiet clients of another coordinator',
-    file: 'coordinator/src/core/admission/node-gates.ts',
-    from: 'activity.isShared(quietest)',
-    to: 'activity.isShared(quietest && undefined)',
-    killedBy: {
-      file: FAIRNESS,
-      title: 'a quiet request does not queue behind puts if the flood uses another coordinator',
-    },
-  },
-  {
     name: 'buckets-count-as-callers',
     breaks: 'rule 58: a caller gets more turns by using more buckets',
     file: 'coordinator/src/core/admission/tenant.ts',
@@ -88,22 +61,11 @@ export const ADMISSION_MUTANTS: readonly Mutant[] = [
     killedBy: { file: FAIRNESS, title: 'is refused within its timeout, and is not applied' },
   },
   {
-    name: 'burst-has-no-window',
-    breaks: 'rule 58: a burst gives an idle node more than it can write within the timeout',
-    file: 'coordinator/src/core/cluster/node-window.ts',
-    from: 'isPrompt ? BURST : this.pendingMin',
-    to: 'isPrompt ? Infinity : this.pendingMin',
-    killedBy: {
-      file: ALONE,
-      title: 'a burst that 3 slow nodes cannot write in time gets 429, and no unknown outcome',
-    },
-  },
-  {
     name: 'stalled-transfers-fill-the-window',
     breaks: 'rule 58: large values that wait for a silent node hold up all others',
     file: 'coordinator/src/core/admission/transfers.ts',
-    from: ' && !nodes.isAnyAwaited',
-    to: '',
+    from: '!nodes.isAnyAwaited',
+    to: 'true',
     killedBy: {
       file: 'coordinator/src/core/admission/transfers.test.ts',
       title: 'transfers that wait for a silent node do not fill the shared window',

@@ -1,5 +1,4 @@
 import { expect, it } from 'vitest';
-import { Activity } from './activity.ts';
 import { Budget } from './budget.ts';
 
 /** Takes one unit at a time for as long as it fits, and returns how many. */
@@ -22,14 +21,12 @@ it('a caller that invents bucket names leaves a reserve for other callers', () =
   expect(['a', 'b', 'c'].map((caller) => fill(budget, caller, () => 'b'))).toEqual([10, 10, 0]);
 });
 
-it('100,000 buckets leave nothing in a budget, and little in the record of activity', () => {
-  const [budget, activity] = [new Budget(160), new Activity()];
+it('100,000 buckets leave nothing in a budget', () => {
+  const budget = new Budget(160);
   for (let n = 0; n < 100_000; n++) {
     const tenant = { caller: 'app', bucket: `${n}` };
     budget.add(tenant, 1);
-    activity.record(tenant, 1);
     budget.add(tenant, -1);
   }
   expect(budget).toEqual(new Budget(160));
-  expect(activity['current'].weights.get('app')?.size).toBe(1_024);
 });

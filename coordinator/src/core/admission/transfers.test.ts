@@ -10,7 +10,7 @@ const TENANT = { caller: 'app', bucket: 'photos' };
 function rig(bytesMax: number) {
   const cycle = new Cycle();
   const admission = new Admission({ bytesMax });
-  const nodes = { isAnyShared: false, isAnyAwaited: false, slowestCommitMs: 1 };
+  const nodes = { isAnyAwaited: true, slowestCommitMs: 1 };
   const transfers = new Transfers(cycle, admission, nodes);
   const running = new Map<string, () => void>();
   const refused: string[] = [];
@@ -67,7 +67,7 @@ describe('admission of large transfers', () => {
 
   it('while the nodes are shared, only as many transfers run as finish within 30 ms', () => {
     const { nodes, running, enter, finish, at } = rig(1024 * MIB);
-    nodes.isAnyShared = true;
+    nodes.isAnyAwaited = false;
     for (let i = 0; i < 1_000; i++) enter(`${i}`, MIB / 4);
     const finishOneEvery = (ms: number, fromMs: number) => {
       for (let nowMs = fromMs; nowMs < fromMs + 1_000; nowMs += ms) {
@@ -81,7 +81,7 @@ describe('admission of large transfers', () => {
 
   it('transfers that wait for a silent node do not fill the shared window', () => {
     const { nodes, transfers, running, enter } = rig(1024 * MIB);
-    nodes.isAnyShared = true;
+    nodes.isAnyAwaited = false;
     enter('stalled', MIB / 2);
     enter('queued', MIB / 2);
     expect([...running.keys()]).toEqual(['stalled']);
@@ -92,7 +92,7 @@ describe('admission of large transfers', () => {
 
   it('on slow disks, a transfer counts in the shared window for eight commits', () => {
     const { nodes, transfers, running, enter, at } = rig(1024 * MIB);
-    Object.assign(nodes, { isAnyShared: true, slowestCommitMs: 200 });
+    Object.assign(nodes, { isAnyAwaited: false, slowestCommitMs: 200 });
     enter('slow', 3 * MIB);
     enter('queued', MIB / 2);
     const runningAt = (ms: number) => {
@@ -109,7 +109,7 @@ describe('admission of large transfers', () => {
     ['one stalled transfer does not make the next count for longer', [10, 700], 400],
   ])('%s', (_, tookMs, countsMs) => {
     const { cycle, nodes, transfers, running, enter, finish, at } = rig(1024 * MIB);
-    nodes.isAnyShared = true;
+    nodes.isAnyAwaited = false;
     for (const ms of tookMs) {
       enter('earlier', MIB / 2);
       at(cycle.nowMs + ms);

@@ -28,7 +28,7 @@ export const heartbeat = withTail(
   {
     /** What a coordinator understands (`peer.ts`). */
     capabilities: { tag: 192, schema: varint },
-    /** The weight of the recent requests of the coordinator's quietest tenant, if it has any (rule 58). */
+    /** Only 0.5.0 sends and reads it: the weight of the recent requests of the coordinator's quietest tenant. */
     quietest: { tag: 193, schema: varint },
   },
 );
@@ -92,7 +92,7 @@ export const heartbeatAck = withTail(
     earlierCoordinators: { tag: 195, schema: list(nodeName, CHANGED_MAX) },
     /** Goes with `lastBackups`. */
     backupAttempts: { tag: 196, schema: backupAttempts },
-    /** The least `quietest` in the heartbeats of the node's other coordinators. */
+    /** Only 0.5.0 sends and reads it: the least `quietest` in the heartbeats of the node's other coordinators. */
     quietest: { tag: 197, schema: varint },
     /** How long even a small commit takes, rounded. It is 0 on a disk that syncs within a millisecond. */
     syncMs: { tag: 198, schema: varint },
