@@ -9,7 +9,7 @@ import type { LogEvent } from '@circlet/shared/host/machine.ts';
 import { beforeEach, expect, it, onTestFinished, vi } from 'vitest';
 import { all } from '../../client/testing/helpers.ts';
 import { Authenticator } from '../../coordinator/src/auth/authenticator.ts';
-import { BudgetShare } from '../../coordinator/src/core/admission/budget.ts';
+import { CapacityShare } from '../../coordinator/src/core/admission/capacity.ts';
 import { contended } from '../../coordinator/src/core/client.ts';
 import { embeddedClusterForFile } from '../testing/fixtures.ts';
 import { secretsIn } from './embedded.ts';
@@ -137,7 +137,7 @@ it('the densest valid JSON is stored, and a body with more items is refused befo
 it('a large snapshot is refused while unsent responses fill the memory, and a small one is not', async () => {
   await commit([put('large', ofBytes(100_000)), put('small')]);
   const read = (key: string) => post(`${cluster.url}/v1/snapshot`, { keys: [{ bucket, key }] });
-  const unsent = new BudgetShare(pod.admission.responses, { caller: '', bucket });
+  const unsent = new CapacityShare(pod.admission.responses, { caller: '', bucket });
   // This fills the reserve too, which serves tenants that hold little.
   unsent.add(1.25 * pod.admission.responses.max + 1);
   onTestFinished(() => unsent.release());

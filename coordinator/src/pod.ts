@@ -225,14 +225,14 @@ export class CoordinatorPod implements CoordinatorPort, AdminPort, DiagnosticsPo
   /** The samples for the metrics port. */
   get metrics(): readonly MetricSample[] {
     const { clusterState } = this.machine;
-    const { places, smallWrites, transfers, responses } = this.admission;
+    const { places, smallWrites, largeValues, responses } = this.admission;
     const members = clusterState.ring?.topology.members ?? [];
     return [
       ...this.requestMetrics.samples(),
       { name: 'circlet.request.active', value: places.used },
       {
         name: 'circlet.request.memory',
-        value: smallWrites.used + transfers.used,
+        value: smallWrites.used + largeValues.used,
         attributes: { 'circlet.held': 'values' },
       },
       {

@@ -6,7 +6,6 @@ import type { CoordinatorResponse } from './responses.ts';
 
 export type CoordinatorTimer =
   | { readonly kind: 'heartbeat' }
-  | { readonly kind: 'admission'; readonly id: number }
   | { readonly kind: 'change'; readonly number: number }
   | { readonly kind: 'nodeRequest'; readonly messageId: number }
   | { readonly kind: 'watchExpiry'; readonly feed: string }

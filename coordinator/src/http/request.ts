@@ -1,6 +1,6 @@
 import { VALUE_BYTES_MAX } from '@circlet/shared/protocol/limits.ts';
 import { ANONYMOUS, type Principal } from '../auth/principal.ts';
-import type { BudgetShare } from '../core/admission/budget.ts';
+import type { CapacityShare } from '../core/admission/capacity.ts';
 import type { Tenant } from '../core/admission/tenant.ts';
 import type { IncomingMessage, ServerResponse } from '../node/builtins.ts';
 import type { BodyOptions, BodyReader } from './parse/request-body.ts';
@@ -40,7 +40,7 @@ export class HttpRequest {
   private readonly incoming: IncomingMessage;
   private readonly outgoing: ServerResponse;
   private readonly bodyReader: BodyReader;
-  private share: BudgetShare | undefined;
+  private share: CapacityShare | undefined;
   private readBytes: number | undefined;
 
   constructor(incoming: IncomingMessage, outgoing: ServerResponse, bodyReader: BodyReader) {

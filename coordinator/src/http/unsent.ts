@@ -1,7 +1,7 @@
 import { SMALL_BYTES_MAX } from '@circlet/shared/protocol/limits.ts';
 import type { ServerResponse, Socket } from '../node/builtins.ts';
 import type { Admission } from '../core/admission/admission.ts';
-import { BudgetShare } from '../core/admission/budget.ts';
+import { CapacityShare } from '../core/admission/capacity.ts';
 import { isStream, type Reply } from './reply.ts';
 import type { HttpRequest } from './request.ts';
 
@@ -15,9 +15,9 @@ const STALLED_SHARE = 1 / 4;
  */
 export class UnsentResponses {
   private readonly admission: Admission;
-  private readonly bySocket = new WeakMap<Socket, Set<BudgetShare>>();
+  private readonly bySocket = new WeakMap<Socket, Set<CapacityShare>>();
   /** Oldest first. */
-  private readonly held = new Map<BudgetShare, { readonly socket: Socket; readonly sinceMs: number }>();
+  private readonly held = new Map<CapacityShare, { readonly socket: Socket; readonly sinceMs: number }>();
 
   constructor(admission: Admission) {
     this.admission = admission;
@@ -36,7 +36,7 @@ export class UnsentResponses {
     if (!isCounted(reply.body, outgoing) || socket.destroyed) return reply;
     // Encode now: a socket would keep both the string and its encoding until they are written.
     const body = typeof reply.body === 'string' ? Buffer.from(reply.body) : reply.body;
-    const share = new BudgetShare(this.admission.responses, request.tenant);
+    const share = new CapacityShare(this.admission.responses, request.tenant);
     share.add(body.length);
     const shares = this.sharesOf(socket).add(share);
     this.held.set(share, { socket, sinceMs: performance.now() });
@@ -68,7 +68,7 @@ export class UnsentResponses {
     return responses.used < before;
   }
 
-  private release(share: BudgetShare): void {
+  private release(share: CapacityShare): void {
     share.release();
     this.held.delete(share);
   }
@@ -77,10 +77,10 @@ export class UnsentResponses {
    * Tracks shares by socket, because a queued pipelined response gets no `close` event when its connection
    * closes.
    */
-  private sharesOf(socket: Socket): Set<BudgetShare> {
+  private sharesOf(socket: Socket): Set<CapacityShare> {
     const known = this.bySocket.get(socket);
     if (known !== undefined) return known;
-    const shares = new Set<BudgetShare>();
+    const shares = new Set<CapacityShare>();
     this.bySocket.set(socket, shares);
     socket.once('close', () => {
       for (const share of shares) this.release(share);

@@ -6,7 +6,7 @@ const COMMIT_MS = 150;
 const SYNC_MS_MAX = 300;
 const MEDIAN_STEP = 1.1;
 /** The time of so few events is mostly that of the sync. */
-const FEW_EVENTS = 8;
+const FEW_EVENTS = 4;
 
 /** Limits the events in a commit group to what the disk has lately committed in about `COMMIT_MS`. */
 export class GroupLimit {

@@ -1,3 +1,4 @@
+import { weightOfBytes } from '@circlet/coordinator/core/admission/costs.ts';
 import type { MessageKind } from '@circlet/shared/protocol/message.ts';
 import { PairMap } from '../world/pair-map.ts';
 import type { Frame } from '../world/tap.ts';
@@ -20,11 +21,12 @@ const ENDINGS: readonly MessageKind[] = [
   'voteReply',
   'refused',
 ];
-type Work = 'read' | 'write';
+type ReadOrWrite = 'read' | 'write';
 
 interface Sent {
-  readonly work: Work;
+  readonly work: ReadOrWrite;
   readonly sentMs: number;
+  readonly weight: number;
 }
 
 /** A coordinator has forgotten a write by then, and the reads of a snapshot, which alone come in large numbers. */
@@ -38,16 +40,17 @@ interface Link {
   /** The unanswered ones, by id. */
   readonly sent: Map<number, Sent>;
   /** When a reply last found a queue. */
-  readonly queuedMs: Record<Work, number>;
+  readonly queuedMs: Record<ReadOrWrite, number>;
 }
 
 /** Counts, from the frames on the bus, the reads and writes for which a coordinator is waiting at each node. */
 export class QueuedRequests {
   private readonly links = new PairMap<string, string, Link>();
 
-  onRequest(id: number, work: Work, { from, to }: Frame, nowMs: number): void {
+  onRequest(id: number, work: ReadOrWrite, frame: Frame, nowMs: number): void {
+    const { from, to } = frame;
     const link = this.links.get(from, to) ?? { sent: new Map(), queuedMs: { read: -1, write: -1 } };
-    link.sent.set(id, { work, sentMs: nowMs });
+    link.sent.set(id, { work, sentMs: nowMs, weight: 1 + weightOfBytes(valueBytesOf(id, frame)) });
     this.links.set(from, to, link);
   }
 
@@ -61,13 +64,21 @@ export class QueuedRequests {
   }
 
   /** Returns whether enough requests to fill a window have waited at the node at some time since `sinceMs`. */
-  hadQueue(coordinator: string, node: string, work: Work, sinceMs: number, nowMs: number): boolean {
+  hadQueue(coordinator: string, node: string, work: ReadOrWrite, sinceMs: number, nowMs: number): boolean {
     const link = this.links.get(coordinator, node);
     return link !== undefined && (link.queuedMs[work] >= sinceMs || hasQueue(link, work, nowMs));
   }
 }
 
-function hasQueue({ sent }: Link, work: Work, nowMs: number): boolean {
+function hasQueue({ sent }: Link, work: ReadOrWrite, nowMs: number): boolean {
   const isWaiting = (each: Sent): boolean => each.work === work && nowMs - each.sentMs < REMEMBERED_MS[work];
-  return sent.size >= QUEUE_MIN && [...sent.values()].filter(isWaiting).length >= QUEUE_MIN;
+  return [...sent.values()].filter(isWaiting).reduce((sum, { weight }) => sum + weight, 0) >= QUEUE_MIN;
+}
+
+/** At most so many bytes travel in a request, or are expected in its reply. */
+function valueBytesOf(id: number, { bytes, messages }: Frame): number {
+  const expected = messages.map((each) =>
+    each.kind === 'allowance' && each.readId === id ? each.bytes / 2 : 0,
+  );
+  return Math.max(bytes.length, ...expected);
 }

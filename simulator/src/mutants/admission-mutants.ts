@@ -2,6 +2,9 @@ import type { Mutant } from './mutant.ts';
 
 const FAIRNESS = 'simulator/src/scenarios/admission/fairness.integration.test.ts';
 const FAIR_QUEUE = 'coordinator/src/core/admission/fair-queue.test.ts';
+const DISPATCHER = 'coordinator/src/core/admission/dispatcher.test.ts';
+const CAPACITY = 'coordinator/src/core/admission/capacity.test.ts';
+const WINDOW = 'coordinator/src/core/cluster/node-window.test.ts';
 const ALONE = 'simulator/src/scenarios/admission/alone.long.test.ts';
 
 /** Bugs that let one application slow another, or that slow an application which is alone. */
@@ -21,8 +24,8 @@ export const ADMISSION_MUTANTS: readonly Mutant[] = [
     name: 'turns-ignore-weight',
     breaks: 'rule 58: a transaction costs one turn',
     file: 'coordinator/src/core/admission/fair-queue.ts',
-    from: 'member.turnAt += weight;',
-    to: 'member.turnAt += Math.sign(weight);',
+    from: 'account.turnAt += weight;',
+    to: 'account.turnAt += Math.sign(weight);',
     killedBy: { file: FAIR_QUEUE, title: 'a turn is charged by its weight' },
   },
   {
@@ -56,31 +59,9 @@ export const ADMISSION_MUTANTS: readonly Mutant[] = [
     name: 'waits-outlast-the-timeout',
     breaks: 'rule 58: a request is started when it can only time out',
     file: 'coordinator/src/core/admission/dispatcher.ts',
-    from: 'Math.min(timeoutMs / 2, ',
-    to: 'Math.min(0, ',
+    from: 'RUNNING_SHARE = 3 / 8',
+    to: 'RUNNING_SHARE = 0',
     killedBy: { file: FAIRNESS, title: 'is refused within its timeout, and is not applied' },
-  },
-  {
-    name: 'stalled-transfers-fill-the-window',
-    breaks: 'rule 58: large values that wait for a silent node hold up all others',
-    file: 'coordinator/src/core/admission/transfers.ts',
-    from: '!nodes.isAnyAwaited',
-    to: 'true',
-    killedBy: {
-      file: 'coordinator/src/core/admission/transfers.test.ts',
-      title: 'transfers that wait for a silent node do not fill the shared window',
-    },
-  },
-  {
-    name: 'lost-transfer-fills-the-window',
-    breaks: 'rule 58: one lost frame holds up all large values',
-    file: 'coordinator/src/core/admission/transfers.ts',
-    from: 'started.startedMs > stalledMs',
-    to: 'started.startedMs > 100 * stalledMs',
-    killedBy: {
-      file: 'simulator/src/scenarios/admission/fairness.integration.test.ts',
-      title: 'a large put that waits for a lost frame holds up no other for long',
-    },
   },
   {
     name: 'busy-lead-ends-a-pending-write',
@@ -95,21 +76,21 @@ export const ADMISSION_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'window-is-fixed',
-    breaks: 'rule 58: a shared node gets only a few requests, however slow its disk is',
+    breaks: 'rule 58: a node gets only a few requests, however slow its disk is',
     file: 'coordinator/src/core/cluster/node-window.ts',
     from: 'this.rate.completedIn(this.queueMs)',
     to: '0',
     killedBy: {
       file: ALONE,
-      title: 'puts use the disks of nodes that take 20 ms to sync, alone and beside a quiet application',
+      title: 'puts use the disks of nodes that take 20 ms to sync',
     },
   },
   {
     name: 'key-limit-is-fixed',
     breaks: 'rule 58: a busy key on slow disks loses most of its throughput',
     file: 'coordinator/src/core/admission/dispatcher.ts',
-    from: 'write.queueMs = KEY_QUEUE_COMMITS * commitMs;',
-    to: 'write.queueMs = 0 * KEY_QUEUE_COMMITS;',
+    from: 'write.queueMs = QUEUE_COMMITS',
+    to: 'write.queueMs = 0 * QUEUE_COMMITS',
     killedBy: {
       file: ALONE,
       title: 'a counter on slow disks takes far more increments at once than its first limit',
@@ -121,6 +102,188 @@ export const ADMISSION_MUTANTS: readonly Mutant[] = [
     file: 'coordinator/src/core/admission/semaphores.ts',
     from: 'UNITS_PER_NEIGHBOUR = 1 / 4',
     to: 'UNITS_PER_NEIGHBOUR = 0',
-    killedBy: { file: ALONE, title: "a counter keeps up beside its own application's flood, alone" },
+    killedBy: { file: ALONE, title: "a counter keeps up beside its own application's flood" },
+  },
+  {
+    name: 'inbox-takes-no-turns',
+    breaks: "rule 58: a flood's copies cost another application its locks at a slow lead",
+    file: 'shared/src/host/inbox.ts',
+    from: 'isOverloaded ? inTurns',
+    to: 'isOverloaded && now.monoMs < 0 ? inTurns',
+    killedBy: { file: FAIRNESS, title: 'twelve leases are all renewed, whichever node leads them' },
+  },
+  {
+    name: 'allowance-loses-its-request',
+    breaks: 'rule 58: a large read is judged by the allowance of another',
+    file: 'shared/src/host/turns.ts',
+    from: 'allowances.push(event)',
+    to: 'first.push(event)',
+    killedBy: { file: 'shared/src/host/turns.test.ts', title: 'an allowance moves with its request' },
+  },
+  {
+    name: 'queues-stay-long',
+    breaks: 'rule 58: a quiet request queues behind a flood at the nodes',
+    file: 'coordinator/src/core/cluster/node-window.ts',
+    from: 'Math.max(QUEUE_MS, neededMs)',
+    to: 'Math.max(100 * QUEUE_MS, neededMs)',
+    killedBy: { file: FAIRNESS, title: 'no quiet request fails or queues behind puts' },
+  },
+  {
+    name: 'queue-lengthens-itself',
+    breaks: 'rule 58: a lasting flood passes for a slow network',
+    file: 'coordinator/src/core/cluster/node-window.ts',
+    from: 'this.size === this.pendingMin',
+    to: 'this.size >= this.pendingMin',
+    killedBy: {
+      file: FAIRNESS,
+      title: 'a quiet increment stays fast beside a lasting flood over 20 buckets',
+    },
+  },
+  {
+    name: 'queue-ignores-the-network',
+    breaks: 'rule 58: a far node is left idle',
+    file: 'coordinator/src/core/cluster/node-window.ts',
+    from: 'QUEUE_ROUND_TRIPS * this',
+    to: '0 * QUEUE_ROUND_TRIPS * this',
+    killedBy: { file: WINDOW, title: 'a far node gets a queue of several round trips' },
+  },
+  {
+    name: 'queue-ignores-the-disk',
+    breaks: 'rule 58: a slow disk gets only small commits',
+    file: 'coordinator/src/core/cluster/node-window.ts',
+    from: 'QUEUE_COMMITS * syncMs',
+    to: 'syncMs',
+    killedBy: { file: ALONE, title: 'puts use the disks of nodes that take 20 ms to sync' },
+  },
+  {
+    name: 'copies-are-not-expected',
+    breaks: 'rule 58: writes pass a window that their copies will overfill',
+    file: 'coordinator/src/core/cluster/node-window.ts',
+    from: 'this.pending + this.expectedAt(nowMs)',
+    to: 'this.pending + 0 * nowMs',
+    killedBy: { file: FAIRNESS, title: 'a large value takes the room of many small ones at its owners' },
+  },
+  {
+    name: 'large-values-weigh-nothing',
+    breaks: 'rule 58: a quiet request queues behind megabytes',
+    file: 'coordinator/src/core/admission/costs.ts',
+    from: 'bytes / SMALL_BYTES_MAX',
+    to: '(0 * bytes) / SMALL_BYTES_MAX',
+    killedBy: { file: FAIRNESS, title: 'a large value takes the room of many small ones at its owners' },
+  },
+  {
+    name: 'lost-requests-fill-the-window',
+    breaks: 'rule 58: lost frames hold up other requests until they time out',
+    file: 'coordinator/src/core/cluster/node-window.ts',
+    from: 'LOST_AFTER_MS = 1_000',
+    to: 'LOST_AFTER_MS = 100_000',
+    killedBy: {
+      file: FAIRNESS,
+      title: 'requests that fill the windows and get no reply hold up the others for only about a second',
+    },
+  },
+  {
+    name: 'full-window-starts-nothing',
+    breaks: 'rule 58: copies for a lagging owner shut out the requests that need it',
+    file: 'coordinator/src/core/admission/node-gates.ts',
+    from: 'RUNNING_MIN = 4',
+    to: 'RUNNING_MIN = 0',
+    killedBy: {
+      file: FAIRNESS,
+      title: 'a quiet put that needs that node is served, although its window stays full',
+    },
+  },
+  {
+    name: 'charge-is-forgotten',
+    breaks: 'rule 58: a tenant with one waiter never pays',
+    file: 'coordinator/src/core/admission/fair-queue.ts',
+    from: 'DEBTORS_MAX = 64',
+    to: 'DEBTORS_MAX = 0',
+    killedBy: { file: FAIR_QUEUE, title: 'a caller with one waiter at a time pays for its turns' },
+  },
+  {
+    name: 'charges-pile-up',
+    breaks: 'rule 58: every bucket name takes memory',
+    file: 'coordinator/src/core/admission/fair-queue.ts',
+    from: 'DEBTORS_MAX = 64',
+    to: 'DEBTORS_MAX = Infinity',
+    killedBy: {
+      file: FAIR_QUEUE,
+      title: 'the charges of only the latest 64 tenants without a waiter are kept',
+    },
+  },
+  {
+    name: 'large-values-all-start',
+    breaks: 'rule 58: large values fill the memory of NATS and the nodes',
+    file: 'coordinator/src/core/admission/dispatcher.ts',
+    from: 'Semaphores(LARGE_BYTES_MAX)',
+    to: 'Semaphores(Infinity)',
+    killedBy: {
+      file: DISPATCHER,
+      title: 'a large value that has too little time left is refused, and its bytes are freed',
+    },
+  },
+  {
+    name: 'listings-all-start',
+    breaks: "rule 58: pages fill the coordinator's memory",
+    file: 'coordinator/src/core/admission/dispatcher.ts',
+    from: 'LISTED_WEIGHT_MAX = 1_600',
+    to: 'LISTED_WEIGHT_MAX = Infinity',
+    killedBy: {
+      file: DISPATCHER,
+      title: 'only 160 listings of 1,000 keys run at once, and the others follow',
+    },
+  },
+  {
+    name: 'sizes-are-forgotten',
+    breaks: 'rule 58: small writes to a large row count as small',
+    file: 'coordinator/src/core/admission/large-keys.ts',
+    from: 'KEYS_MAX = 4_096',
+    to: 'KEYS_MAX = 0',
+    killedBy: {
+      file: 'simulator/src/scenarios/causality/large-values.test.ts',
+      title: 'small writes to a large row count as large until the coordinator finds the row small again',
+    },
+  },
+  {
+    name: 'capacity-has-no-reserve',
+    breaks: 'rule 58: a tenant that fills a limit shuts out all others',
+    file: 'coordinator/src/core/admission/capacity.ts',
+    from: 'RESERVE = 1 / 4',
+    to: 'RESERVE = 0',
+    killedBy: {
+      file: CAPACITY,
+      title: 'a tenant that is alone gets the whole limit, and another then gets a sixteenth',
+    },
+  },
+  {
+    name: 'registry-is-not-exempt',
+    breaks: "rule 58: a flood keeps a coordinator from reading the buckets' properties",
+    file: 'coordinator/src/core/admission/admission.ts',
+    from: 'EXEMPT_MAX = 8',
+    to: 'EXEMPT_MAX = 0',
+    killedBy: {
+      file: 'coordinator/src/pod-overload.test.ts',
+      title: 'eight reads of the bucket registry are admitted beyond --requests-max, and no more',
+    },
+  },
+  {
+    name: 'stalled-requests-take-all-places',
+    breaks: 'rule 58: requests that wait for an absent owner shut out the others',
+    file: 'coordinator/src/core/admission/dispatcher.ts',
+    from: 'STALLED_SHARE = 3 / 4',
+    to: 'STALLED_SHARE = 2',
+    killedBy: {
+      file: FAIRNESS,
+      title: 'a flood that needs it leaves places for the other requests of its bucket',
+    },
+  },
+  {
+    name: 'busy-key-keeps-its-places',
+    breaks: "rule 58: a busy key's waiters crowd out the other keys of its bucket",
+    file: 'coordinator/src/core/admission/dispatcher.ts',
+    from: 'wait.isKeyAtLimit === true &&',
+    to: 'wait.untilMs < 0 &&',
+    killedBy: { file: FAIRNESS, title: 'more orders of one item than there are places hold up no other key' },
   },
 ];

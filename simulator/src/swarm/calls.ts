@@ -1,4 +1,4 @@
-import { WINDOW_BYTES } from '@circlet/coordinator/core/admission/transfers.ts';
+import { LARGE_BYTES_MAX } from '@circlet/coordinator/core/admission/dispatcher.ts';
 import { must } from '@circlet/shared/assert.ts';
 import { ownersIn } from '../checks/topologies.ts';
 import type { ClientCall } from '../world/call.ts';
@@ -131,13 +131,15 @@ export class Calls {
 }
 
 /**
- * Returns whether large values can fill the coordinator's window. Transfers with lost messages hold it until
+ * Returns whether large values can fill the coordinator's limit. Those with lost messages hold it until
  * they time out, and later ones get a 429. So can the siblings of one key, if every client reads them at once.
  */
 function canFillWindow({ steps, shape }: Plan): boolean {
   const writes = steps.filter((step) => step.kind === 'client');
   const byKey = [...Map.groupBy(writes, ({ key }) => key).values()];
-  return bytesOf(writes) > WINDOW_BYTES || byKey.some((some) => bytesOf(some) * shape.clients > WINDOW_BYTES);
+  return (
+    bytesOf(writes) > LARGE_BYTES_MAX || byKey.some((some) => bytesOf(some) * shape.clients > LARGE_BYTES_MAX)
+  );
 }
 
 const bytesOf = (writes: readonly { readonly bytes: number }[]): number =>

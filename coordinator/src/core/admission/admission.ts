@@ -1,6 +1,7 @@
+import { assert } from '@circlet/shared/assert.ts';
 import { SMALL_BYTES_MAX } from '@circlet/shared/protocol/limits.ts';
 import { InFlight } from '../rpc/in-flight.ts';
-import { Budget, type BudgetShare } from './budget.ts';
+import { Capacity, type CapacityShare } from './capacity.ts';
 import type { Tenant } from './tenant.ts';
 
 export interface AdmissionLimits {
@@ -13,7 +14,7 @@ export interface AdmissionLimits {
 }
 
 /** What a request asks admission for. */
-export interface Claim {
+export interface TicketRequest {
   readonly tenant: Tenant;
   /** One for each key. */
   readonly places: number;
@@ -43,11 +44,11 @@ const EXEMPT_MAX = 8;
  *    a body arrives               admitBody
  *    a batch starts               hasRoomForBatch
  *    a request starts             admit, hasRoomForWrite
- *    its value is large           hasRoomForTransfer
+ *    its value is large           hasRoomForLargeValue
  *    a batch or listing grows     hasRoomForValues
  *    a response is ready          hasRoomForResponse
  *
- * Each limit is a {@link Budget}, which refuses those that hold much. Small things need only `admit`, because the places
+ * Each limit is a {@link Capacity}, which refuses those that hold much. Small things need only `admit`, because the places
  * bound their memory. The `Dispatcher` decides when an admitted request goes to the nodes.
  */
 export class Admission {
@@ -56,23 +57,23 @@ export class Admission {
   /** The places of the admitted requests that wait in the dispatcher. */
   waiting = 0;
   /** The bytes of small writes in flight, including those that continue after the response. */
-  readonly smallWrites: Budget;
+  readonly smallWrites: Capacity;
   /** The admitted requests, whether they wait or run. */
-  readonly places: Budget;
+  readonly places: Capacity;
   /** The bytes of large reads and writes, queued or running. */
-  readonly transfers: Budget;
-  readonly bodies: Budget;
+  readonly largeValues: Capacity;
+  readonly bodies: Capacity;
   /** Responses that are being built, or that clients have not received yet. */
-  readonly responses: Budget;
+  readonly responses: Capacity;
   private readonly tickets = new InFlight<Ticket>();
   private exempt = 0;
 
   constructor({ requestsMax = Infinity, bytesMax = Infinity, bodyBytesMax }: AdmissionLimits = {}) {
-    this.places = new Budget(requestsMax);
-    this.smallWrites = new Budget(bytesMax);
-    this.transfers = new Budget(bytesMax);
-    this.bodies = new Budget(bodyBytesMax ?? BODY_BYTES_MAX);
-    this.responses = new Budget(bytesMax);
+    this.places = new Capacity(requestsMax);
+    this.smallWrites = new Capacity(bytesMax);
+    this.largeValues = new Capacity(bytesMax);
+    this.bodies = new Capacity(bodyBytesMax ?? BODY_BYTES_MAX);
+    this.responses = new Capacity(bytesMax);
   }
 
   get isFull(): boolean {
@@ -86,7 +87,7 @@ export class Admission {
    * Requests that wait are no reason to refuse this one. If it exceeds the limit, the dispatcher refuses one of whoever
    * holds most.
    */
-  admit(id: number, { tenant, places, isForRegistry }: Claim): Ticket | undefined {
+  admit(id: number, { tenant, places, isForRegistry }: TicketRequest): Ticket | undefined {
     const known = this.tickets.get(id);
     if (known !== undefined) return known;
     const isExempt = isForRegistry && this.exempt < EXEMPT_MAX;
@@ -120,7 +121,7 @@ export class Admission {
   }
 
   /** Grows a body's share to `copies` times its bytes, or returns false. */
-  admitBody(share: BudgetShare, bytes: number, copies: number): boolean {
+  admitBody(share: CapacityShare, bytes: number, copies: number): boolean {
     const more = copies * bytes - share.bytes;
     if (bytes <= SMALL_BYTES_MAX || more <= 0) return true;
     if (!share.hasRoom(more)) return false;
@@ -128,7 +129,7 @@ export class Admission {
     return true;
   }
 
-  /** A batch's own bookkeeping must fit into half of the budget. The rest is for admitted batches' values. */
+  /** A batch's own bookkeeping must fit into half of the capacity. The rest is for admitted batches' values. */
   hasRoomForBatch(tenant: Tenant, bytes: number): boolean {
     const { responses } = this;
     return bytes <= SMALL_BYTES_MAX || responses.fits(tenant, bytes, responses.used, responses.max / 2);
@@ -139,15 +140,15 @@ export class Admission {
   }
 
   /** A read also needs room beside the unsent responses, and they count as held by its tenant. */
-  hasRoomForTransfer(tenant: Tenant, bytes: number, does: 'read' | 'write'): boolean {
-    const { transfers, responses } = this;
-    const used = this.smallWrites.used + transfers.used;
-    if (does === 'write') return transfers.fits(tenant, bytes, used);
-    return [transfers, responses].every((budget) => budget.fits(tenant, bytes, used + responses.used));
+  hasRoomForLargeValue(tenant: Tenant, bytes: number, does: 'read' | 'write'): boolean {
+    const { largeValues, responses } = this;
+    const used = this.smallWrites.used + largeValues.used;
+    if (does === 'write') return largeValues.fits(tenant, bytes, used);
+    return [largeValues, responses].every((capacity) => capacity.fits(tenant, bytes, used + responses.used));
   }
 
   /** Whether a response that has `bytes` of values so far may take more. */
-  hasRoomForValues(share: BudgetShare, bytes: number): boolean {
+  hasRoomForValues(share: CapacityShare, bytes: number): boolean {
     return bytes <= SMALL_BYTES_MAX || share.hasRoom(0);
   }
 
@@ -160,12 +161,29 @@ export class Admission {
     return responses.fits(tenant, 0, responses.used, 1.5 * responses.max);
   }
 
+  get isIdle(): boolean {
+    return this.tickets.values().length === 0;
+  }
+
+  assertSums(): void {
+    const tickets = this.tickets.values();
+    assert(this.places.used === placesOf(tickets), 'the places in use are those of the tickets');
+    assert(
+      this.exempt === tickets.filter(({ isExempt }) => isExempt).length,
+      'each exemption has its ticket',
+    );
+  }
+
   /** Call when a failed state machine is replaced: its requests and operations are gone, and release nothing. */
   forgetOperations(): void {
     this.waiting = this.exempt = 0;
     this.tickets.clear();
     this.places.clear();
     this.smallWrites.clear();
-    this.transfers.clear();
+    this.largeValues.clear();
   }
+}
+
+export function placesOf(tickets: readonly Ticket[]): number {
+  return tickets.reduce((sum, { places }) => sum + places, 0);
 }

@@ -36,3 +36,25 @@ it('a stream of newcomers does not starve a heavy tenant', () => {
   });
   expect(served.filter((name) => name === 'Ax')).toHaveLength(2);
 });
+
+it.each([
+  ['caller', 'Bx'],
+  ['bucket', 'Ay'],
+])('a %s with one waiter at a time pays for its turns', (_, light) => {
+  const queue = new FairQueue();
+  add(queue, 'Ax', 1, 5);
+  add(queue, light, 10);
+  serve(queue, 1);
+  add(queue, 'Ax', 1, 5);
+  expect(serve(queue, 10).indexOf('Ax')).toBe(6);
+});
+
+it('the charges of only the latest 64 tenants without a waiter are kept', () => {
+  const queue = new FairQueue();
+  const names = Array.from({ length: 65 }, (_, i) => `${String.fromCodePoint(65 + i)}x`);
+  for (const name of names) add(queue, name, 1, 100);
+  serve(queue, names.length);
+  add(queue, 'Bx', 1);
+  add(queue, 'Ax', 1);
+  expect(serve(queue, 2)).toEqual(['Ax', 'Bx']);
+});

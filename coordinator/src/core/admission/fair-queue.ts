@@ -27,11 +27,6 @@ export class FairQueue<Item extends Weighed> {
     return this.callers.next?.next?.values().next().value;
   }
 
-  /** Returns the item of this tenant that has waited longest. */
-  firstOf({ caller, bucket }: Tenant): Item | undefined {
-    return this.callers.get(caller)?.get(bucket)?.values().next().value;
-  }
-
   /** Removes an item that has had its turn, and charges its tenant for it. */
   serve(item: Item): void {
     const { caller, bucket } = item.tenant;
@@ -51,44 +46,64 @@ export class FairQueue<Item extends Weighed> {
   }
 }
 
+/** Bounds the memory of charges whose queue is empty. To forget one gives its tenant one early turn. */
+const DEBTORS_MAX = 64;
+
+interface Account<Queue> {
+  readonly queue: Queue;
+  turnAt: number;
+}
+
 /**
- * One level of self-clocked fair queuing (Golestani, 1994). Each member has the virtual time of its next turn, which moves on
+ * One level of self-clocked fair queuing (Golestani, 1994). Each account has the virtual time of its next turn, which moves on
  * by the weight of what it is served. A newcomer starts just after the present, so being idle earns nothing, and a stream
- * of newcomers cannot starve an old member.
+ * of newcomers cannot starve an old account.
  */
 class Rotation<Queue> {
-  private readonly members = new Map<string, { readonly queue: Queue; turnAt: number }>();
+  private readonly accounts = new Map<string, Account<Queue>>();
+  /** Those that left before their next turn was due, oldest first. Otherwise a tenant with one waiter would never pay. */
+  private readonly debtors = new Map<string, Account<Queue>>();
   private now = 0;
 
   get isEmpty(): boolean {
-    return this.members.size === 0;
+    return this.accounts.size === 0;
   }
 
   get next(): Queue | undefined {
-    let first: { readonly queue: Queue; readonly turnAt: number } | undefined;
-    for (const member of this.members.values())
-      if (member.turnAt < (first?.turnAt ?? Infinity)) first = member;
+    let first: Account<Queue> | undefined;
+    for (const account of this.accounts.values())
+      if (account.turnAt < (first?.turnAt ?? Infinity)) first = account;
     return first?.queue;
   }
 
   get(name: string): Queue | undefined {
-    return this.members.get(name)?.queue;
+    return this.accounts.get(name)?.queue;
   }
 
   join(name: string, newQueue: () => Queue): Queue {
-    const member = this.members.get(name) ?? { queue: newQueue(), turnAt: this.now + 1 };
-    this.members.set(name, member);
-    return member.queue;
+    const queue = this.get(name);
+    if (queue !== undefined) return queue;
+    const account = this.debtors.get(name) ?? { queue: newQueue(), turnAt: 0 };
+    account.turnAt = Math.max(account.turnAt, this.now + 1);
+    this.debtors.delete(name);
+    this.accounts.set(name, account);
+    return account.queue;
   }
 
   charge(name: string, weight: number): Queue {
-    const member = must(this.members.get(name), 'only a member is served');
-    this.now = Math.max(this.now, member.turnAt);
-    member.turnAt += weight;
-    return member.queue;
+    const account = must(this.accounts.get(name), 'only an open account is served');
+    this.now = Math.max(this.now, account.turnAt);
+    account.turnAt += weight;
+    return account.queue;
   }
 
   leave(name: string): void {
-    this.members.delete(name);
+    const account = must(this.accounts.get(name), 'only an open account leaves');
+    this.accounts.delete(name);
+    if (account.turnAt > this.now + 1) this.debtors.set(name, account);
+    for (const oldest of this.debtors.keys()) {
+      if (this.debtors.size <= DEBTORS_MAX) break;
+      this.debtors.delete(oldest);
+    }
   }
 }

@@ -53,7 +53,7 @@ export class AtomicExecutor {
       key,
       owners,
       weight,
-      following: 0,
+      following: weight - 1,
       timeoutMs,
       deadlineMs,
     });

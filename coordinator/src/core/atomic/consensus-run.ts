@@ -73,13 +73,13 @@ export class ConsensusRun {
     const { operations, requests } = this.env;
     const rowBytes = operations.largeKeys.bytesOf(command.key);
     const own = command.key.length + command.payload.length;
-    const transfer = {
+    const reservation = {
       bytes: command.action === 'put' ? Math.max(own, rowBytes ?? 0) : own + (rowBytes ?? 0),
       deadlineMs: this.scope.deadlineMs,
       start: (release: () => void) => this.onReserved(rowBytes, release),
       refuse: () => operation.refuse(operations),
     };
-    return this.nextReport(() => requests.reserve(this.scope.origin, transfer, endsTransaction(command)));
+    return this.nextReport(() => requests.reserve(this.scope.origin, reservation, endsTransaction(command)));
   }
 
   private giveUp({ failure }: Failed): Flow<Chosen | Suspension> {

@@ -8,7 +8,7 @@ import { ClockOffset, type Offset } from './clock-offset.ts';
 import { Latencies } from './latency.ts';
 import { PAUSE_MS, ReadShare } from './read-share.ts';
 import { ReportedStatus } from './reported-status.ts';
-import { NodeWindow, type Work } from './node-window.ts';
+import { NodeWindow, type WindowKind } from './node-window.ts';
 
 /**
  * The coordinator's failure detector for one storage node. It uses the coordinator's own exchanges with the
@@ -30,7 +30,7 @@ export class NodeView {
   readonly writes = new Latencies();
   readonly lists = new Latencies();
   readonly readShare = new ReadShare();
-  readonly windows: Readonly<Record<Work, NodeWindow>> = {
+  readonly windows: Readonly<Record<WindowKind, NodeWindow>> = {
     read: new NodeWindow(16),
     write: new NodeWindow(16),
     list: new NodeWindow(4),

@@ -2,10 +2,9 @@ import type { Context } from '@circlet/shared/causality/context.ts';
 import { SMALL_BYTES_MAX } from '@circlet/shared/protocol/limits.ts';
 import type { FullKey } from '@circlet/shared/ring/key.ts';
 import type { Admission, Ticket } from '../admission/admission.ts';
-import { Dispatcher } from '../admission/dispatcher.ts';
+import { Dispatcher, type Reservation } from '../admission/dispatcher.ts';
 import { INTERNAL_TENANT, type Tenant } from '../admission/tenant.ts';
 import type { Scheduler } from '../flow/scheduler.ts';
-import { type Transfer, Transfers } from '../admission/transfers.ts';
 import { type Failure, type Outcome, overloaded, type Quorum } from '../client.ts';
 import type { ClusterState } from '../cluster/cluster-state.ts';
 import { callback, Failed, type Flow } from '../flow/flow.ts';
@@ -55,7 +54,6 @@ interface PendingRead {
 /** The requests in progress, for ordinary and atomic keys alike. It admits their operations, and collects their reports. */
 export class ActiveRequests {
   readonly dispatcher: Dispatcher;
-  readonly transfers: Transfers;
   private readonly cycle: Cycle;
   private readonly clusterState: ClusterState;
   private readonly operations: Operations;
@@ -77,7 +75,6 @@ export class ActiveRequests {
     this.admission = limits.admission;
     this.smallBytesMax = limits.smallBytesMax ?? SMALL_BYTES_MAX;
     this.dispatcher = new Dispatcher(cycle, scheduler, clusterState, limits.admission);
-    this.transfers = new Transfers(cycle, limits.admission, this.dispatcher.nodes);
   }
 
   /**
@@ -121,16 +118,16 @@ export class ActiveRequests {
     return reports;
   }
 
-  /** Reserves memory for a write: at once if it is small, and otherwise through `transfers`. */
-  reserve(origin: Origin, transfer: Transfer, isUrgent = false): void {
-    const { bytes } = transfer;
+  /** Reserves memory for a write: at once if it is small, and otherwise through the dispatcher. */
+  reserve(origin: Origin, reservation: Reservation, isUrgent = false): void {
+    const { bytes } = reservation;
     const { isExempt = false, tenant = INTERNAL_TENANT } = this.ticketOf(origin) ?? {};
     if (bytes <= this.smallBytesMax || isUrgent || isExempt) {
       const { smallWrites } = this.admission;
       smallWrites.add(tenant, bytes);
-      transfer.start(() => smallWrites.add(tenant, -bytes));
+      reservation.start(() => smallWrites.add(tenant, -bytes));
     } else {
-      this.transfers.enter(tenant, transfer, 'write');
+      this.dispatcher.reserve(tenant, reservation, 'write');
     }
   }
 
@@ -167,7 +164,7 @@ export class ActiveRequests {
     if (this.cycle.nowMs >= deadlineMs)
       done?.(new Failed({ code: 'timeout', need, got: 0, from: 'any', outcome: undefined }));
     else if (isExempt) start(undefined);
-    else this.transfers.enter(tenant, { bytes, deadlineMs, start, refuse }, 'read');
+    else this.dispatcher.reserve(tenant, { bytes, deadlineMs, start, refuse }, 'read');
   }
 
   /** Starts a read operation. `bytes` is the memory reserved for a large row. */

@@ -23,7 +23,8 @@ import { InFlight } from './in-flight.ts';
 import { requestMessage } from './request-message.ts';
 import type { ClusterState } from '../cluster/cluster-state.ts';
 import type { NodeView } from '../cluster/node-view.ts';
-import type { Work } from '../cluster/node-window.ts';
+import { weightOfBytes } from '../admission/costs.ts';
+import { LOST_AFTER_MS, type WindowKind } from '../cluster/node-window.ts';
 import type { BusView } from '../cluster/bus-view.ts';
 import type { Cycle } from '../cycle.ts';
 
@@ -44,6 +45,8 @@ interface OutstandingRequest extends SentRequest {
   isHeavy: boolean;
   /** The request was pending when a NATS server failed. */
   mayBeLost: boolean;
+  /** What it counts in its node's window. */
+  readonly weight: number;
   record: CallRecord | undefined;
 }
 
@@ -226,13 +229,14 @@ export class Operations implements OperationEnv {
       parts: undefined,
       isHeavy: false,
       mayBeLost: false,
+      weight: 1 + weightOfBytes(valueBytesOf(request, operation)),
       record: undefined,
       repliedMs: undefined,
       outcome: undefined,
     };
     this.outstanding.set(sent);
     view.absence.onRequest(sentMs);
-    view.windows[workOf(request)].recordRequest(this.nowMs);
+    view.windows[workOf(request)].recordRequest(sent.weight, this.nowMs);
     const entry = this.active.get(operation.id);
     entry?.sent.push(sent);
     if (entry?.record !== undefined) {
@@ -279,10 +283,10 @@ export class Operations implements OperationEnv {
     sent.operation.onReply(this, from.name, sent.knownAs, reply);
   }
 
-  private recordLatency({ node, request, sentMs }: OutstandingRequest): void {
+  private recordLatency({ node, request, sentMs, weight }: OutstandingRequest): void {
     const view = this.node(node);
     const tookMs = this.nowMs - sentMs;
-    view.windows[workOf(request)].recordReply(sentMs, this.nowMs);
+    view.windows[workOf(request)].recordReply(weight, this.nowMs);
     if (request.kind === 'read') {
       view.reads.add(tookMs);
     } else if (isListRequest(request)) {
@@ -385,10 +389,9 @@ export class Operations implements OperationEnv {
     const quiet = new Set<string>();
     for (const { windows } of this.clusterState.members)
       for (const window of Object.values(windows)) window.pending = 0;
-    for (const { node, request, sentMs, operation } of outstanding) {
+    for (const { node, request, sentMs, operation, weight } of outstanding) {
       const view = this.node(node);
-      const window = view.windows[workOf(request)];
-      if (window.isQueued(sentMs)) window.pending++;
+      if (this.nowMs - sentMs < LOST_AFTER_MS) view.windows[workOf(request)].pending += weight;
       if (workOf(request) !== 'write' || this.active.get(operation.id) === undefined) continue;
       if (this.nowMs - Math.max(sentMs, view.heardMs) >= view.overdueMs) quiet.add(node);
     }
@@ -406,7 +409,8 @@ export class Operations implements OperationEnv {
 
   private complete(sent: OutstandingRequest, outcome: Reply | RequestFailure): void {
     this.outstanding.delete(sent.id);
-    this.node(sent.node).windows[workOf(sent.request)].pending--;
+    if (this.nowMs - sent.sentMs < LOST_AFTER_MS)
+      this.node(sent.node).windows[workOf(sent.request)].pending -= sent.weight;
     sent.repliedMs = this.nowMs;
     sent.outcome = outcome;
     const { operation, record } = sent;
@@ -473,9 +477,16 @@ const FORGET_AFTER_MS = 1_000;
 /** How long a trace waits for a late reply, which distinguishes a slow node from a lost one. */
 export const TRACED_LATE_MS = 10_000;
 
-function workOf(request: OutgoingRequest): Work {
+function workOf(request: OutgoingRequest): WindowKind {
   if (request.kind === 'read') return 'read';
   return isListRequest(request) ? 'list' : 'write';
+}
+
+/** The bytes that a request or its reply carries. An allowance is twice the expected size of the row. */
+function valueBytesOf(request: OutgoingRequest, { allowance = 0 }: Operation): number {
+  if (request.kind === 'lead') return request.body.length;
+  if (request.kind === 'merge' || request.kind === 'vote') return request.state.length;
+  return Math.max(allowance / 2, request.kind === 'propose' ? request.command.payload.length : 0);
 }
 
 type WithoutKind<S> = S extends OperationEvent ? Omit<S, 'kind'> : never;

@@ -16,7 +16,7 @@ import type { Quorum } from '../../core/client.ts';
 import { withTimeout } from '../../core/request/quorum.ts';
 import { encodeBodyHead } from '../../core/request/body.ts';
 import type { Admission } from '../../core/admission/admission.ts';
-import { BudgetShare } from '../../core/admission/budget.ts';
+import { CapacityShare } from '../../core/admission/capacity.ts';
 import type { Client } from '../../service/port.ts';
 import type { HttpRequest } from '../request.ts';
 import { NO_ATOMIC_VALUE } from '../../service/atomic-problems.ts';
@@ -123,7 +123,7 @@ export class BatchHandler {
     request.demands = demands;
     if (!this.options.admission.hasRoomForBatch(request.tenant, operations.length * BATCH_OPERATION_BYTES))
       throw new Refused({ ...NO_ROOM_FOR_RESPONSE, outcome: 'none' });
-    const share = new BudgetShare(this.options.admission.responses, request.tenant);
+    const share = new CapacityShare(this.options.admission.responses, request.tenant);
     share.add(operations.length * BATCH_OPERATION_BYTES);
     const run = new BatchRun(
       this.options,
@@ -187,7 +187,7 @@ class BatchRun {
   /** The well-formed operations, by their index in the batch. */
   readonly valid: (BatchOperation | undefined)[] = [];
   private readonly options: BatchOptions;
-  private readonly share: BudgetShare;
+  private readonly share: CapacityShare;
   private readonly client: Client;
   private readonly principal: Principal;
   private readonly isRetry: boolean;
@@ -205,7 +205,7 @@ class BatchRun {
 
   constructor(
     options: BatchOptions,
-    share: BudgetShare,
+    share: CapacityShare,
     request: HttpRequest,
     quorumFor: (bucketDefaults: QuorumDefaults) => Quorum,
     deadlineMs: number,

@@ -7,7 +7,7 @@ import { positionOf, vnodeOf } from '@circlet/shared/ring/position.ts';
 import { downAfterOf, withTimeout } from '../../core/request/quorum.ts';
 import type { ListedKey } from '../../core/list/page.ts';
 import type { Admission } from '../../core/admission/admission.ts';
-import { BudgetShare } from '../../core/admission/budget.ts';
+import { CapacityShare } from '../../core/admission/capacity.ts';
 import { CLOCK_UNKNOWN } from '../../service/clock-unknown.ts';
 import { weightOfBytes, weightOfListing } from '../../core/admission/costs.ts';
 import type { HttpRequest } from '../request.ts';
@@ -64,7 +64,7 @@ export class KeyListHandler {
     // A listing that fails or is refused counts by what it asked for.
     request.demands = [{ bucket: name, weight: weightOfListing(params.limit) }];
     if (params.values) request.principal.authorize('read', name);
-    const share = new BudgetShare(this.options.admission.responses, request.tenant);
+    const share = new CapacityShare(this.options.admission.responses, request.tenant);
     const page = new Page(this.options, request, space, share, bucket, params);
     // Nodes load rows to list them, so a page that is refused later has cost megabytes.
     if (params.values && !share.hasRoom(0)) throw new Refused(NO_ROOM_FOR_VALUES);
@@ -80,7 +80,7 @@ class Page {
   private readonly options: KeyListOptions;
   private readonly client: Client;
   private readonly space: KeySpace;
-  private readonly share: BudgetShare;
+  private readonly share: CapacityShare;
   private readonly params: ListParams;
   private readonly range: ListRange;
   private readonly order: ListOrder;
@@ -99,7 +99,7 @@ class Page {
     options: KeyListOptions,
     client: Client,
     space: KeySpace,
-    share: BudgetShare,
+    share: CapacityShare,
     bucket: Uint8Array,
     params: ListParams,
   ) {

@@ -1,6 +1,6 @@
 import type { IncomingMessage } from '../../node/builtins.ts';
 import type { Admission } from '../../core/admission/admission.ts';
-import { BudgetShare } from '../../core/admission/budget.ts';
+import { CapacityShare } from '../../core/admission/capacity.ts';
 import type { Tenant } from '../../core/admission/tenant.ts';
 import { ByteAccumulator, NO_PREFIX } from './byte-accumulator.ts';
 import { Refused } from '../../service/problems.ts';
@@ -33,8 +33,8 @@ export class BodyReader {
   }
 
   /** Returns a budget share for one request, which holds it until the response is ready. */
-  share(tenant: Tenant): BudgetShare {
-    return new BudgetShare(this.admission.bodies, tenant);
+  share(tenant: Tenant): CapacityShare {
+    return new CapacityShare(this.admission.bodies, tenant);
   }
 
   /**
@@ -44,7 +44,7 @@ export class BodyReader {
   read(
     incoming: IncomingMessage,
     bytesMax: number,
-    share: BudgetShare,
+    share: CapacityShare,
     { copies = 1, prefix }: BodyOptions,
   ): Promise<Uint8Array> {
     const announced = Number(incoming.headers['content-length'] ?? 0);

@@ -2,7 +2,7 @@ import { FINAL_HEADER, REPLAYED_HEADER } from '@circlet/api/codes.ts';
 import type { TransactionResult } from '@circlet/api/transactions.ts';
 import { TRANSACTION_VALUE_BYTES_MAX } from '@circlet/shared/transaction/limits.ts';
 import type { Admission } from '../../core/admission/admission.ts';
-import { BudgetShare } from '../../core/admission/budget.ts';
+import { CapacityShare } from '../../core/admission/capacity.ts';
 import { decodeBody } from '../../core/request/body.ts';
 import type { TransactionCommitted } from '../../core/transactions/contract.ts';
 import type { BucketRules, Buckets } from '../../service/buckets/buckets.ts';
@@ -97,7 +97,7 @@ export class TransactionHandler {
     request.demands = named.map((each, at) => demandOf(each, result.parts[at]?.value));
     const { admission } = this.options;
     const bytes = result.parts.reduce((sum, part) => sum + (part?.value.length ?? 0), 0);
-    if (!admission.hasRoomForValues(new BudgetShare(admission.responses, request.tenant), bytes))
+    if (!admission.hasRoomForValues(new CapacityShare(admission.responses, request.tenant), bytes))
       throw new Refused(NO_ROOM_FOR_RESPONSE);
     const items = result.parts.map((part) => (part ? new EncodedItem(atomicJson(part)) : { status: 404 }));
     return explained(request, timing, reported, listReply('results', items));

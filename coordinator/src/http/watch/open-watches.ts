@@ -1,6 +1,6 @@
 import { isQueueKey } from '@circlet/shared/atomic/lock-format.ts';
 import type { Authenticator } from '../../auth/authenticator.ts';
-import { Budget } from '../../core/admission/budget.ts';
+import { Capacity } from '../../core/admission/capacity.ts';
 import { isSameTenant, type Tenant } from '../../core/admission/tenant.ts';
 import type { WatchBatch, WatchRequest } from '../../core/watch/contract.ts';
 import { problemWithoutClock } from '../../service/clock-unknown.ts';
@@ -57,7 +57,7 @@ export class OpenWatches {
   private readonly options: OpenWatchesOptions;
   /** The function that closes each open watch, in the order of their admission. */
   private readonly closers = new Map<Closer, Tenant>();
-  private readonly held = new Budget(Number.POSITIVE_INFINITY);
+  private readonly held = new Capacity(Number.POSITIVE_INFINITY);
 
   constructor(options: OpenWatchesOptions) {
     this.options = options;

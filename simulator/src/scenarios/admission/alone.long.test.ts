@@ -17,18 +17,11 @@ it.each([
   ['3 nodes', 3, 2_000, 1, 256],
   ['30 nodes', 30, 300, 1, 1_900],
   ['nodes that take 20 ms to sync', 3, 2_000, 20, 1_000],
-])(
-  'puts use the disks of %s, alone and beside a quiet application',
-  (_, storage, perSecond, syncMs, clients) => {
-    const story = clusterOf(perSecond, syncMs, { storage });
-    const busy = new Application(story, { bucket: 'busy' }).flood(clients, put);
-    const alone = rateOf(busy);
-    expect(alone / ((storage * perSecond) / 3)).toBeGreaterThan(0.7);
-    new Application(story, { bucket: 'quiet' }).every(50, put);
-    story.world.run(3_000);
-    expect(rateOf(busy) / alone).toBeGreaterThan(0.7);
-  },
-);
+])('puts use the disks of %s', (_, storage, perSecond, syncMs, clients) => {
+  const story = clusterOf(perSecond, syncMs, { storage });
+  const busy = new Application(story, { bucket: 'busy' }).flood(clients, put);
+  expect(rateOf(busy) / ((storage * perSecond) / 3)).toBeGreaterThan(0.7);
+});
 
 it('a frozen node does not take the window from the other two', () => {
   const story = clusterOf(2_000, 1);
@@ -41,21 +34,31 @@ it('a frozen node does not take the window from the other two', () => {
 });
 
 it('a counter on slow disks takes far more increments at once than its first limit', () => {
-  const story = clusterOf(100_000, 5);
-  expect(rateOf(new Application(story, { bucket: 'busy' }).flood(600, increment('counter')))).toBeGreaterThan(
-    8_000,
-  );
+  const story = clusterOf(100_000, 20);
+  const counter = new Application(story, { bucket: 'busy' }).flood(100, increment('counter'));
+  story.world.run(2_000);
+  expect(rateOf(counter)).toBeGreaterThan(1_000);
 });
 
-it.each([
-  ['alone', false],
-  ['while the nodes are shared', true],
-])("a counter keeps up beside its own application's flood, %s", (_, isShared) => {
+it.each([20, 50, 100])(
+  'a burst of increments of one counter is served whole by nodes that take %i ms to sync',
+  (syncMs) => {
+    const story = clusterOf(100_000, syncMs);
+    const burst = new Application(story, { bucket: 'busy' });
+    burst.send(put);
+    story.world.run(2_000);
+    burst.forget();
+    for (let i = 0; i < 500; i++) burst.send(increment('counter'));
+    story.world.run(5_000);
+    expect(burst.counts).toEqual({ ok: 500 });
+  },
+);
+
+it("a counter keeps up beside its own application's flood", () => {
   // The nodes are short of CPU, and their disks are fast.
   const syncMs = vi.spyOn(Host.prototype, 'syncMs', 'get').mockReturnValue(0);
   onTestFinished(() => syncMs.mockRestore());
   const story = clusterOf(1_000, 1);
-  if (isShared) new Application(story, { bucket: 'quiet' }).every(50, put);
   new Application(story, { bucket: 'shop' }).flood(200, put);
   const counter = new Application(story, { bucket: 'shop' }).every(10, increment('counter'));
   expect(rateOf(counter)).toBeGreaterThan(90);

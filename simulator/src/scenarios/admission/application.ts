@@ -26,9 +26,14 @@ const INCREMENT: Command = { kind: 'patch', edits: [{ op: 'increment', path: [],
 const text = new TextEncoder();
 
 /** Returns a cluster whose nodes take `syncMs` for each commit, and can write `perSecond` entries. */
-export function clusterOf(perSecond: number, syncMs: number, options: Partial<WorldOptions> = {}): Story {
-  const commitMs = (_: string, entries: number): number =>
-    entries === 0 ? 0 : syncMs + (1000 * entries) / perSecond;
+export function clusterOf(
+  perSecond: number | ((node: string) => number),
+  syncMs: number,
+  options: Partial<WorldOptions> = {},
+): Story {
+  const speedOf = typeof perSecond === 'number' ? () => perSecond : perSecond;
+  const commitMs = (node: string, entries: number): number =>
+    entries === 0 ? 0 : syncMs + (1000 * entries) / speedOf(node);
   const story = new Story({ seed: 1, storage: 3, coordinators: 1, requestsMax: 2_000, commitMs, ...options });
   story.settle();
   return story;

@@ -29,6 +29,63 @@ function quietIn(story: Story, options: Application['options'] = { bucket: 'quie
   return quiet;
 }
 
+/** Acquires a lock, and returns the request that renews it. */
+function leaseOf(app: Application, name: string, ttlSeconds: number): Send {
+  const { story } = app;
+  const send = (action: LockAction, done: (result: LockResult) => void) => {
+    const request = { caller: app.options.caller, key: app.atomicKey(name), action, atMs: story.wallMs };
+    story.world.submitLock('p', request, ({ result }) => done(result));
+  };
+  const terms = { ttlSeconds, value: undefined };
+  const atOnce = { isRepeatable: true, waitMs: 0, takesShortLease: false, reserveMs: undefined };
+  let grant: LockResult | undefined;
+  send(
+    { kind: 'acquire', contender: idOf('a', ttlSeconds), ...atOnce, ...terms },
+    (result) => (grant = result),
+  );
+  story.world.until(() => grant !== undefined, 300);
+  const { holder } = grant as Grant;
+  return (_app, _via, done) =>
+    send({ kind: 'renew', holder, ...terms }, ({ kind }) => done(kind === 'granted' ? 'ok' : kind));
+}
+
+describe('beside a flood that one slower node cannot follow', () => {
+  it('twelve leases are all renewed, whichever node leads them', () => {
+    const story = clusterOf((node) => (node === 'n2' ? 400 : 800), 1);
+    const jobs = new Application(story, { caller: 'jobs', bucket: 'jobs' });
+    for (let i = 0; i < 12; i++) jobs.every(2_000, leaseOf(jobs, `job ${i}`, 6));
+    new Application(story, { caller: 'events', bucket: 'events' }).flood(400, put);
+    story.world.run(9_500);
+    expect(jobs.counts).toEqual({ ok: 4 * 12 });
+  });
+
+  it('a quiet put that needs that node is served, although its window stays full', () => {
+    const story = clusterOf((node) => (node === 'n2' ? 200 : 2_000), 1);
+    new Application(story, { bucket: 'busy' }).every(3, put);
+    story.world.run(2_000);
+    const quiet = new Application(story, { bucket: 'quiet' });
+    quiet.send(putWith({ w: 3 }));
+    story.world.run(1_500);
+    expect(quiet.counts).toEqual({ ok: 1 });
+  });
+});
+
+it('an application keeps its rate of overwrites when it also reads a second bucket', () => {
+  const [one = 0, two = 0] = ['events', 'settings'].map((bucket) => {
+    const story = clusterOf(2_000, 5);
+    new Application(story, { bucket }).every(500, get);
+    const app = new Application(story, { bucket: 'events' }).every(500, put);
+    story.world.run(2_000);
+    app.flood(128, putWith({ isLww: true }));
+    story.world.run(1_500);
+    app.forget();
+    story.world.run(2_000);
+    return app.served / 2;
+  });
+  expect(one).toBeGreaterThan(1_300);
+  expect(two / one).toBeGreaterThan(0.95);
+});
+
 describe('beside a flood in another bucket', () => {
   it.each<[string, number, Send]>([
     ['puts', 400, put],
@@ -51,18 +108,41 @@ describe('beside a flood in another bucket', () => {
     expect({ ...busy.failures, overloaded: 0 }).toEqual({ overloaded: 0 });
   });
 
+  it('a quiet increment stays fast beside a lasting flood over 20 buckets', () => {
+    const story = cluster();
+    const quiet = new Application(story, { bucket: 'quiet' }).every(100, increment());
+    story.world.run(1_000);
+    for (let i = 0; i < 20; i++) new Application(story, { bucket: `customer ${i}` }).flood(20, put);
+    // By then, the coordinator has forgotten the heartbeats of the idle cluster.
+    story.world.run(11_000);
+    quiet.forget();
+    story.world.run(3_000);
+    expect(quiet.failures).toEqual({});
+    expect(quiet.percentileMs(0.5)).toBeLessThan(150);
+  });
+
+  it('a large value takes the room of many small ones at its owners', () => {
+    const story = clusterOf(100, 1, { smallBytesMax: 16 * 1024 });
+    const quiet = new Application(story, { bucket: 'quiet' }).every(200, put);
+    story.world.run(2_000);
+    new Application(story, { bucket: 'busy' }).flood(40, putWith({}, 'v'.repeat(130_000)));
+    quiet.forget();
+    story.world.run(1_500);
+    expect(quiet.percentileMs(0.5)).toBeLessThan(150);
+  });
+
   it('a quiet put is served while small puts fill --bytes-max', () => {
-    const story = cluster({ bytesMax: 1024 * 1024, smallBytesMax: 16 * 1024 });
+    const story = cluster({ bytesMax: 100_000, smallBytesMax: 16 * 1024 });
     const busy = new Application(story, { bucket: 'busy' }).flood(300, putWith({}, 'v'.repeat(8_000)));
     const quiet = new Application(story, { bucket: 'quiet' });
     story.world.run(2);
-    quiet.send(putWith({}, 'v'.repeat(10_000)));
+    quiet.send(putWith({}, 'v'.repeat(6_000)));
     story.world.run(500);
     expect(busy.failures['overloaded']).toBeGreaterThan(100);
     expect(quiet.counts).toEqual({ ok: 1 });
   });
 
-  it('a burst is held back before the next tick', () => {
+  it('a burst is held back from its first moment', () => {
     const story = cluster();
     const quiet = new Application(story, { bucket: 'quiet' });
     quiet.send(put);
@@ -121,6 +201,19 @@ describe('while an owner restarts', () => {
 });
 
 describe('when frames are lost', () => {
+  it('requests that fill the windows and get no reply hold up the others for only about a second', () => {
+    const story = cluster();
+    quietIn(story);
+    story.world.tap({ from: 'p', kind: 'merge', where: (_, { bytes }) => bytes.length > 100_000 }, 'drop');
+    const busy = new Application(story, { bucket: 'busy' });
+    for (let i = 0; i < 2; i++) busy.send(putWith({}, 'v'.repeat(500_000)));
+    story.world.run(1_300);
+    const other = new Application(story, { bucket: 'other' });
+    other.send(put);
+    story.world.run(200);
+    expect(other.counts).toEqual({ ok: 1 });
+  });
+
   it('a large put that waits for a lost frame holds up no other for long', () => {
     const story = cluster({ smallBytesMax: 16 * 1024 });
     const large = putWith({}, 'v'.repeat(400_000));
@@ -221,40 +314,13 @@ describe('in one bucket', () => {
   it("a lock is renewed at once beside its own application's flood", () => {
     const story = cluster();
     const app = new Application(story, { caller: 'a', bucket: 'jobs' });
-    const lock = (action: LockAction) => {
-      let result: LockResult | undefined;
-      const request = { caller: 'a', key: app.atomicKey('lock'), action, atMs: story.wallMs };
-      story.world.submitLock('p', request, (response) => (result = response.result));
-      story.world.until(() => result !== undefined, 300);
-      return result as Grant;
-    };
-    const terms = { ttlSeconds: 600, value: undefined };
-    const { holder } = lock({
-      kind: 'acquire',
-      contender: idOf('a'),
-      isRepeatable: true,
-      waitMs: 0,
-      takesShortLease: false,
-      reserveMs: undefined,
-      ...terms,
-    });
+    const renew = leaseOf(app, 'lock', 600);
     app.flood(2 * PLACES, put);
-    // The application has been alone, so the nodes have long queues until the first renewal has shown that they are shared.
-    story.world.submitLock(
-      'p',
-      {
-        caller: 'a',
-        key: app.atomicKey('lock'),
-        action: { kind: 'renew', holder, ...terms },
-        atMs: story.wallMs,
-      },
-      () => undefined,
-    );
     story.world.run(1_000);
-    for (let i = 0; i < 5; i++) {
-      story.world.run(300);
-      expect(lock({ kind: 'renew', holder, ...terms })).toMatchObject({ kind: 'granted' });
-    }
+    const renewals = new Application(story, app.options).every(300, renew);
+    story.world.run(1_800);
+    expect(renewals.counts).toEqual({ ok: 5 });
+    expect(renewals.percentileMs(1)).toBeLessThan(300);
   });
 });
 

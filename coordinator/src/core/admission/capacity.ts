@@ -1,3 +1,4 @@
+import { assert } from '@circlet/shared/assert.ts';
 import type { Tenant } from './tenant.ts';
 
 /** The most that a tenant may hold and still use the reserve, as a part of the limit. */
@@ -17,7 +18,7 @@ interface CallerHolding {
  * Counts what each tenant holds of something scarce, such as places or bytes. Once the limit is reached, only those that
  * hold little get more, from a reserve. So a tenant that is alone can use the whole limit, and cannot starve another.
  */
-export class Budget {
+export class Capacity {
   used = 0;
   readonly max: number;
   private readonly callers = new Map<string, CallerHolding>();
@@ -26,7 +27,7 @@ export class Budget {
     this.max = max;
   }
 
-  /** `used` is what counts against the limit, if that is more or less than this budget's own sum. */
+  /** `used` is what counts against the limit, if that is more or less than this capacity's own sum. */
   fits(tenant: Tenant, amount: number, used = this.used, max = this.max): boolean {
     // Otherwise a request that is larger than the limit could never be served.
     if (used === 0 || used + amount <= max) return true;
@@ -67,6 +68,7 @@ export class Budget {
     if (holding === undefined) this.callers.set(caller, (holding = { held: 0, buckets: new Map() }));
     holding.held += amount;
     const held = (holding.buckets.get(bucket) ?? 0) + amount;
+    assert(held >= 0, 'a tenant gives back only what it holds');
     if (holding.held === 0) this.callers.delete(caller);
     else if (held === 0) holding.buckets.delete(bucket);
     else holding.buckets.set(bucket, held);
@@ -78,25 +80,25 @@ export class Budget {
   }
 }
 
-/** The bytes of a budget that one request holds. */
-export class BudgetShare {
+/** The bytes of a capacity that one request holds. */
+export class CapacityShare {
   bytes = 0;
-  private readonly budget: Budget;
+  private readonly capacity: Capacity;
   private readonly tenant: Tenant;
 
-  constructor(budget: Budget, tenant: Tenant) {
-    this.budget = budget;
+  constructor(capacity: Capacity, tenant: Tenant) {
+    this.capacity = capacity;
     this.tenant = tenant;
   }
 
-  /** Returns whether the budget has room for more. It always has if no other request holds any of it. */
+  /** Returns whether the capacity has room for more. It always has if no other request holds any of it. */
   hasRoom(bytes: number): boolean {
-    return this.budget.used === this.bytes || this.budget.fits(this.tenant, bytes);
+    return this.capacity.used === this.bytes || this.capacity.fits(this.tenant, bytes);
   }
 
   add(bytes: number): void {
     this.bytes += bytes;
-    this.budget.add(this.tenant, bytes);
+    this.capacity.add(this.tenant, bytes);
   }
 
   release(): void {
