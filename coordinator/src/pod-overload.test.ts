@@ -95,9 +95,10 @@ it('a request that waits for its key gives up its place when its client has gone
 });
 
 it('eight reads of the bucket registry are admitted beyond --requests-max, and no more', async () => {
-  const { get, received } = await rig(() => undefined);
+  const { pod, get, received } = await rig(() => undefined);
   for (let i = 0; i < 10; i++) void get();
   for (let i = 0; i < 8; i++) void get({ isForRegistry: true });
+  expect(pod.admission.places.used).toBe(18);
   expect(await get({ isForRegistry: true })).toMatchObject(OVERLOADED);
   const reads = () => received.filter(({ kind }) => kind === 'read').length;
   await expect.poll(() => reads()).toBeGreaterThanOrEqual(18 * OWNERS.length);

@@ -15,8 +15,8 @@ it.each([
   ['a fast node gets a queue that fills its commits', 0.1, 0, 30],
   ['a far node gets a queue of several round trips', 40, 0, 100],
   ['a slow disk gets a queue of several syncs', 0, 20, 140],
-  ['no queue is as long as the wait for a silent lead', 0, 300, 400],
-  ['a node that does not report its syncs gets the longest queue', 0, undefined, 400],
+  ['no queue is as long as the wait for a silent lead', 0, 300, 300],
+  ['a node that does not report its syncs gets the longest queue', 0, undefined, 300],
 ])('%s', (_, roundTripMs, syncMs, queueMs) => {
   const window = new NodeWindow(16);
   window.resize(roundTripMs, syncMs);

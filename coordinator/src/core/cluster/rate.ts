@@ -1,6 +1,7 @@
 /** The rate is averaged over this many lengths of a queue, because replies come in bursts of about one. */
 const AVERAGED_QUEUES = 8;
-const AVERAGED_MS_MAX = 400;
+/** With a longer average, a window on a slow disk would open too late for a burst. */
+const AVERAGED_MS_MAX = 200;
 
 /** A moving average of completions. By Little's law, it tells how many requests make a queue of a given time. */
 export class Rate {
