@@ -186,8 +186,8 @@ export const ADMISSION_MUTANTS: readonly Mutant[] = [
     name: 'full-window-starts-nothing',
     breaks: 'rule 58: copies for a lagging owner shut out the requests that need it',
     file: 'coordinator/src/core/admission/node-gates.ts',
-    from: 'RUNNING_MIN = 4',
-    to: 'RUNNING_MIN = 0',
+    from: 'gate.running > 0',
+    to: 'gate.running >= 0',
     killedBy: {
       file: FAIRNESS,
       title: 'a quiet put that needs that node is served, although its window stays full',
