@@ -25,7 +25,8 @@ describe('large atomic values', () => {
     // In the first round the coordinator learns the size from the lead. In the second it knows the size already.
     for (let round = 0; round < 2; round++)
       expect(crowd(atomic, like)).toEqual({ written: 4, overloaded: 5 });
-    expect(crowd(atomic, undefined)).toEqual({ found: 4, overloaded: 5 });
+    // Gets fill the windows, so the later ones wait for their turn, and hold no memory meanwhile.
+    expect(crowd(atomic, undefined)).toEqual({ found: 9 });
     expect(atomic.read('q')).toMatchObject({ likes: 8 });
   });
 
