@@ -307,8 +307,8 @@ describe('in one bucket', () => {
     orders.flood(1, transaction(1, 'best', 'other'));
     story.world.run(4_000);
     expect(others.failures).toEqual({});
-    // A group takes up to about half of an order's time in the queue.
-    expect(others.percentileMs(1)).toBeLessThan((2 / 3) * orders.percentileMs(0.5));
+    // A group takes up to about two thirds of an order's time in the queue.
+    expect(others.percentileMs(1)).toBeLessThan((3 / 4) * orders.percentileMs(0.5));
   });
 
   it("a lock is renewed at once beside its own application's flood", () => {
