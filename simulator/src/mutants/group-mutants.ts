@@ -105,8 +105,8 @@ export const GROUP_MUTANTS: readonly Mutant[] = [
     name: 'one-pause-scatters-group',
     breaks: 'rule 59: after one pause of the nodes, all followers run alone',
     file: GROUP,
-    from: '++entry.misses > 1',
-    to: '++entry.misses > 0',
+    from: "? 'missedOnce' :",
+    to: "? 'runsAlone' :",
     killedBy: scenario('forms again after a pause in which the keys of all followers were silent'),
   },
   {

@@ -36,8 +36,8 @@ export interface AttemptOptions {
   readonly turn: Turn | undefined;
 }
 
-/** What has kept an operation from its key: an intent, or else another request's turn. */
-export interface Obstacle {
+/** A key that an operation did not get, because of an intent, or else of another request's turn. */
+export interface BlockedKey {
   readonly operation: number;
   readonly key: FullKey;
   readonly intent: Intent | undefined;
@@ -54,7 +54,7 @@ export type AttemptResult = TransactionResult | 'blocked' | 'aborted';
  *    cleanUp    apply the others --> apply the primary; or drop all
  */
 export class Attempt {
-  readonly obstacles: Obstacle[] = [];
+  readonly blockedKeys: BlockedKey[] = [];
   /** What the prepared keys hold, by the position of their operation. Each value has this attempt's intent. */
   readonly values: RegisterValue[] = [];
   private readonly env: TransactionEnv;
@@ -93,7 +93,7 @@ export class Attempt {
       if (refusal !== undefined) return yield* this.abort(refusal);
     }
     prepares.forEach(unlessFailed);
-    if (this.obstacles.length > 0) return 'blocked';
+    if (this.blockedKeys.length > 0) return 'blocked';
     return yield* this.isOnlyChecks ? this.abort(undefined) : this.commit();
   }
 
@@ -142,7 +142,7 @@ export class Attempt {
     if (reply.verdict === 'prepared')
       this.values[index] = this.env.keys.registers.unlessDamaged('none', () => requireIntent(value, action));
     if (reply.verdict === 'blocked')
-      this.obstacles.push({ operation: index, key, intent: value.intent, ageMs: reply.detail });
+      this.blockedKeys.push({ operation: index, key, intent: value.intent, ageMs: reply.detail });
     return result;
   }
 
@@ -150,7 +150,7 @@ export class Attempt {
   *commit(scope = this.options.scope, updates?: readonly Update[]): Flow<AttemptResult> {
     assert(this.decision === 'open', 'an attempt sends one commit or one abort');
     assert(
-      this.obstacles.length === 0 || updates !== undefined,
+      this.blockedKeys.length === 0 || updates !== undefined,
       'a transaction that was blocked does not commit',
     );
     const { id, primary } = this;

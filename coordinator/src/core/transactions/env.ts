@@ -10,7 +10,7 @@ import type { AttemptReport, TransactionRequest, TransactionResult } from './con
 import type { KeyQueues } from './key-queues.ts';
 
 /** A transaction, as a group sees it. */
-export interface Member {
+export interface GroupMember {
   readonly request: TransactionRequest;
   readonly scope: Scope;
   /** Set once a group has run it. */
@@ -32,7 +32,7 @@ export interface TransactionEnv {
   readonly scheduler: Scheduler;
   readonly keys: AtomicKeys;
   readonly dispatcher: Dispatcher;
-  readonly queues: KeyQueues<Member>;
+  readonly queues: KeyQueues<GroupMember>;
   /** Whether no node is known to run a release without groups. */
   mayGroup(): boolean;
   ring(): Ring;

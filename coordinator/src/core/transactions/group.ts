@@ -9,10 +9,10 @@ import type { Lane } from '../atomic/lanes.ts';
 import { lastStartOf, type Scope } from '../atomic/scope.ts';
 import { contended, type Failure } from '../client.ts';
 import { callback, caught, Failed, type Flow, unlessFailed } from '../flow/flow.ts';
-import { Attempt, type AttemptOptions, type AttemptResult, type Obstacle } from './attempt.ts';
+import { Attempt, type AttemptOptions, type AttemptResult, type BlockedKey } from './attempt.ts';
 import { primaryOf, type TransactionResult } from './contract.ts';
 import { Copies } from './copies.ts';
-import type { Member, TransactionEnv } from './env.ts';
+import type { GroupMember, TransactionEnv } from './env.ts';
 import type { QueueEntry } from './key-queues.ts';
 import { FailedAt } from './results.ts';
 
@@ -31,8 +31,8 @@ const FOLLOWERS_KEY = { ms: 250, primaries: 8 };
  */
 export class Group {
   private readonly env: TransactionEnv;
-  private readonly leader: Member;
-  private readonly entry: QueueEntry<Member>;
+  private readonly leader: GroupMember;
+  private readonly entry: QueueEntry<GroupMember>;
   private readonly options: AttemptOptions;
   /** The leader's come first, in its order. */
   private readonly keys: readonly FullKey[];
@@ -40,13 +40,18 @@ export class Group {
   private readonly lane: Lane;
   private readonly attempt: Attempt;
   /** Those that it has run. */
-  private readonly members: Member[] = [];
+  private readonly members: GroupMember[] = [];
   /** The flows that wait for the commit. */
   private readonly waiting: (() => void)[] = [];
   private decision: AttemptResult | Failed | undefined;
 
   /** The entry has the keys of its followers too. `options` are those of the leader's own attempt. */
-  constructor(env: TransactionEnv, leader: Member, entry: QueueEntry<Member>, options: AttemptOptions) {
+  constructor(
+    env: TransactionEnv,
+    leader: GroupMember,
+    entry: QueueEntry<GroupMember>,
+    options: AttemptOptions,
+  ) {
     this.env = env;
     this.leader = leader;
     this.entry = entry;
@@ -65,9 +70,9 @@ export class Group {
     });
   }
 
-  /** What has kept the leader from its keys. */
-  get obstacles(): readonly Obstacle[] {
-    return this.attempt.obstacles.filter(({ operation }) => this.isLeaders(operation));
+  /** Those of the leader. */
+  get blockedKeys(): readonly BlockedKey[] {
+    return this.attempt.blockedKeys.filter(({ operation }) => this.isLeaders(operation));
   }
 
   /** Returns the leader's result. That is also `blocked` if the leader must make its next attempt alone. */
@@ -79,7 +84,7 @@ export class Group {
       if (copies instanceof Failed && this.env.cycle.nowMs >= lastStartOf(this.leader.scope)) throw copies;
       // Alone, the leader gets its own result. A delete needs no free space, for example, and a hold does.
       recordMiss(this.env.queues.followersOf(this.entry));
-      runAlone(this.entry);
+      this.entry.grouping = 'runsAlone';
       return 'blocked';
     }
     this.commit(copies);
@@ -113,7 +118,7 @@ export class Group {
       others.map((i) => attempt.prepare(i, this.isLeaders(i) ? scope : ofFollowers)),
     );
     const copies = new Copies(attempt.id);
-    const missed = new Set<QueueEntry<Member>>();
+    const missed = new Set<QueueEntry<GroupMember>>();
     for (const [i, prepare] of rest.toSpliced(primary, 0, first).entries()) {
       const key = this.keyAt(i);
       const verdict = prepare instanceof Failed ? 'failed' : prepare.reply.verdict;
@@ -123,7 +128,7 @@ export class Group {
       else for (const follower of env.queues.waitingFor(key)) missed.add(follower);
     }
     recordMiss(missed);
-    return this.obstacles.length > 0 ? 'blocked' : copies;
+    return this.blockedKeys.length > 0 ? 'blocked' : copies;
   }
 
   /** Runs the leader, and then all that wait only for keys that are held. Returns false if even the leader finds no room. */
@@ -133,18 +138,18 @@ export class Group {
     const bytesMax = Math.min(GROUP_BYTES_MAX, roomForUpdates(atPrimary, this.keys));
     if (!(yield* this.run(this.leader, copies, bytesMax))) return false;
     for (const entry of queues.followersOf(this.entry)) {
-      const { member } = entry;
-      if (member === undefined || !member.request.operations.every(({ key }) => copies.has(key))) continue;
+      const member = entry.transaction;
+      if (!member.request.operations.every(({ key }) => copies.has(key))) continue;
       if (bytesMax - copies.bytes < SMALL_BYTES_MAX) break;
       // A large member would leave room for few others, and the holds of their keys would be wasted again and again.
       if (yield* this.run(member, copies, SMALL_BYTES_MAX)) queues.takeAlong(entry);
-      else runAlone(entry);
+      else entry.grouping = 'runsAlone';
     }
     assert(copies.bytes <= bytesMax, "the updates fit into the primary's sibling");
     return true;
   }
 
-  private *run(member: Member, copies: Copies, roomBytes: number): Flow<boolean> {
+  private *run(member: GroupMember, copies: Copies, roomBytes: number): Flow<boolean> {
     const { request, scope } = member;
     const { operations, identity } = request;
     const primary = primaryOf(operations);
@@ -219,16 +224,12 @@ export class Group {
   }
 }
 
-function runAlone(entry: QueueEntry<Member>): void {
-  entry.member = undefined;
-}
-
 /**
  * A follower whose key is silent must run alone, or every later group would wait for that key too. It gets a second chance,
  * because one pause of the nodes silences the keys of all followers.
  */
-function recordMiss(followers: Iterable<QueueEntry<Member>>): void {
-  for (const entry of followers) if (++entry.misses > 1) runAlone(entry);
+function recordMiss(followers: Iterable<QueueEntry<GroupMember>>): void {
+  for (const entry of followers) entry.grouping = entry.grouping === 'mayJoin' ? 'missedOnce' : 'runsAlone';
 }
 
 /** The key has no room for a hold or for the group's receipt. */

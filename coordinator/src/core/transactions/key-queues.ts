@@ -3,27 +3,32 @@ import { latin1 } from '@circlet/shared/codec/bytes.ts';
 import type { FullKey } from '@circlet/shared/ring/key.ts';
 import { TRANSACTION_KEYS_MAX } from '@circlet/shared/transaction/limits.ts';
 
+/**
+ * Whether a transaction may be in a group. It never returns to an earlier state.
+ *
+ *    mayJoin --a group fails to hold its keys--> missedOnce --again--> runsAlone
+ */
+export type Grouping = 'mayJoin' | 'missedOnce' | 'runsAlone';
+
 /** A transaction's entry in the queues of all its keys. */
-export interface QueueEntry<Member> {
+export interface QueueEntry<T> {
   /** Counts up in the order of arrival. */
   readonly number: number;
   /** The keys that it has not left, as binary strings. */
   readonly names: Set<string>;
   /** Those of them that it has only for its followers. */
   borrowed: string[];
-  /** Undefined if the transaction must run alone. */
-  member: Member | undefined;
-  /** How many groups have failed to hold its keys. */
-  misses: number;
+  readonly transaction: T;
+  grouping: Grouping;
   isRunning: boolean;
   /** Ends its wait, because it has its keys or a group has taken it along. */
   onStart?: () => void;
 }
 
-interface KeyQueue<Member> {
-  running: QueueEntry<Member> | undefined;
+interface KeyQueue<T> {
+  running: QueueEntry<T> | undefined;
   /** In order of arrival. */
-  readonly waiting: Set<QueueEntry<Member>>;
+  readonly waiting: Set<QueueEntry<T>>;
 }
 
 /** A key is busy if so many wait for it, and at least this share of those that wait for the busiest key of its group. */
@@ -39,9 +44,9 @@ const BUSY = { waiting: 3, share: 1 / 4 };
  *
  * A transaction that starts also borrows the free keys of those that wait for it, its followers, so that all can run as a group.
  */
-export class KeyQueues<Member> {
+export class KeyQueues<T> {
   /** By key, as a binary string. */
-  private readonly queues = new Map<string, KeyQueue<Member>>();
+  private readonly queues = new Map<string, KeyQueue<T>>();
   private lastNumber = 0;
 
   /** Returns how many transactions use the key or wait for it. */
@@ -50,14 +55,14 @@ export class KeyQueues<Member> {
     return queue === undefined ? 0 : queue.waiting.size + Number(queue.running !== undefined);
   }
 
-  waitingFor(key: FullKey): Iterable<QueueEntry<Member>> {
+  waitingFor(key: FullKey): Iterable<QueueEntry<T>> {
     return this.queues.get(latin1(key))?.waiting ?? [];
   }
 
   /** The entry is running at once if it can. */
-  join(keys: readonly FullKey[], member?: Member): QueueEntry<Member> {
+  join(keys: readonly FullKey[], transaction: T, grouping: Grouping): QueueEntry<T> {
     const names = new Set(keys.map((key) => latin1(key)));
-    const entry = { number: ++this.lastNumber, names, borrowed: [], member, misses: 0, isRunning: false };
+    const entry = { number: ++this.lastNumber, names, borrowed: [], transaction, grouping, isRunning: false };
     for (const name of names) {
       const queue = this.queues.get(name) ?? { running: undefined, waiting: new Set() };
       queue.waiting.add(entry);
@@ -68,17 +73,17 @@ export class KeyQueues<Member> {
   }
 
   /** Leaves one key, or by default all. Does nothing for a key that the entry has left before. */
-  leave(entry: QueueEntry<Member>, key?: FullKey): void {
+  leave(entry: QueueEntry<T>, key?: FullKey): void {
     this.leaveNames(entry, key === undefined ? [...entry.names] : [latin1(key)]);
   }
 
   /** Borrows keys for as many followers as a group has room for. Those that arrived first go first. */
-  borrow(leader: QueueEntry<Member>): void {
-    if (leader.member === undefined) return;
+  borrow(leader: QueueEntry<T>): void {
+    if (leader.grouping === 'runsAlone') return;
     // The set grows during the loop, so the followers of followers count too.
     for (const held of leader.names)
       for (const entry of this.queueOf(held).waiting) {
-        if (entry.member === undefined || !this.mayStart(entry, leader)) continue;
+        if (entry.grouping === 'runsAlone' || !this.mayStart(entry, leader)) continue;
         const names = [...entry.names].filter((name) => !leader.names.has(name));
         if (leader.names.size + names.length > TRANSACTION_KEYS_MAX) return;
         for (const name of names) {
@@ -89,7 +94,7 @@ export class KeyQueues<Member> {
       }
   }
 
-  returnBorrowed(leader: QueueEntry<Member>): void {
+  returnBorrowed(leader: QueueEntry<T>): void {
     this.leaveNames(leader, leader.borrowed.splice(0));
   }
 
@@ -97,7 +102,7 @@ export class KeyQueues<Member> {
    * For a leader that waits for another coordinator: returns the borrowed keys, except those that are about as busy as its own.
    * Small groups would form on these, and block the other coordinators' groups.
    */
-  returnQuiet(leader: QueueEntry<Member>): void {
+  returnQuiet(leader: QueueEntry<T>): void {
     const lengthAt = (name: string): number => this.queues.get(name)?.waiting.size ?? 0;
     const busy = Math.max(BUSY.waiting, ...Array.from(leader.names, (name) => BUSY.share * lengthAt(name)));
     const quiet = leader.borrowed.filter((name) => lengthAt(name) < busy);
@@ -106,22 +111,23 @@ export class KeyQueues<Member> {
   }
 
   /** Returns the entries that can be members of a group and wait only for this one, in order of arrival. */
-  followersOf(leader: QueueEntry<Member>): readonly QueueEntry<Member>[] {
+  followersOf(leader: QueueEntry<T>): readonly QueueEntry<T>[] {
     const waiting = new Set([...leader.names].flatMap((name) => [...this.queueOf(name).waiting]));
     return [...waiting]
       .filter(
-        ({ member, names }) => member !== undefined && [...names].every((name) => leader.names.has(name)),
+        ({ grouping, names }) =>
+          grouping !== 'runsAlone' && [...names].every((name) => leader.names.has(name)),
       )
       .toSorted((a, b) => a.number - b.number);
   }
 
   /** Ends the wait of a follower that a group has run. */
-  takeAlong(follower: QueueEntry<Member>): void {
+  takeAlong(follower: QueueEntry<T>): void {
     this.leave(follower);
     follower.onStart?.();
   }
 
-  private leaveNames(entry: QueueEntry<Member>, all: readonly string[]): void {
+  private leaveNames(entry: QueueEntry<T>, all: readonly string[]): void {
     const names = all.filter((name) => entry.names.delete(name));
     for (const name of names) {
       const queue = this.queueOf(name);
@@ -141,7 +147,7 @@ export class KeyQueues<Member> {
   }
 
   /** The keys of `leader` count as free. */
-  private mayStart(entry: QueueEntry<Member>, leader?: QueueEntry<Member>): boolean {
+  private mayStart(entry: QueueEntry<T>, leader?: QueueEntry<T>): boolean {
     return [...entry.names].every((name) => {
       const { running, waiting } = this.queueOf(name);
       if (running !== undefined) return running === leader;
@@ -150,7 +156,7 @@ export class KeyQueues<Member> {
     });
   }
 
-  private hasReserved(entry: QueueEntry<Member>): boolean {
+  private hasReserved(entry: QueueEntry<T>): boolean {
     return [...entry.names].every((name) => {
       const { running, waiting } = this.queueOf(name);
       const [first] = waiting;
@@ -158,7 +164,7 @@ export class KeyQueues<Member> {
     });
   }
 
-  private start(entry: QueueEntry<Member>): void {
+  private start(entry: QueueEntry<T>): void {
     for (const name of entry.names) {
       const queue = this.queueOf(name);
       queue.waiting.delete(entry);
@@ -169,7 +175,7 @@ export class KeyQueues<Member> {
     entry.onStart?.();
   }
 
-  private queueOf(name: string): KeyQueue<Member> {
+  private queueOf(name: string): KeyQueue<T> {
     return must(this.queues.get(name), 'an entry is in the queues of its keys');
   }
 }

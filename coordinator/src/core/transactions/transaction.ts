@@ -12,14 +12,14 @@ import { lastStartOf, type Scope } from '../atomic/scope.ts';
 import { contended } from '../client.ts';
 import { caught, Failed, type Flow, unlessFailed } from '../flow/flow.ts';
 import { unsent } from '../request/run.ts';
-import { Attempt, type AttemptOptions, type AttemptResult, type Obstacle } from './attempt.ts';
+import { Attempt, type AttemptOptions, type AttemptResult, type BlockedKey } from './attempt.ts';
 import {
   type AttemptReport,
   primaryOf,
   type TransactionRequest,
   type TransactionResult,
 } from './contract.ts';
-import type { Member, Share, TransactionEnv } from './env.ts';
+import type { GroupMember, Share, TransactionEnv } from './env.ts';
 import { Group } from './group.ts';
 import type { QueueEntry } from './key-queues.ts';
 import { FailedAt } from './results.ts';
@@ -32,7 +32,7 @@ const BACKOFF_MS_MAX = 50;
 const ATTEMPTS_WITHOUT_TURN = 5;
 
 /** One request's transaction. It waits behind its coordinator's others, and makes attempts until one ends it (rule 54), unless a group takes it along (rule 59). */
-export class Transaction implements Member {
+export class Transaction implements GroupMember {
   readonly attempts: AttemptReport[] = [];
   readonly request: TransactionRequest;
   readonly scope: Scope;
@@ -40,7 +40,7 @@ export class Transaction implements Member {
   private readonly env: TransactionEnv;
   private readonly ticket: Ticket;
   private readonly keys: readonly FullKey[];
-  private entry: QueueEntry<Member> | undefined;
+  private entry: QueueEntry<GroupMember> | undefined;
   /** Its own attempt, or the group that it leads, that has produced the result. */
   private last: Attempt | Group | undefined;
 
@@ -122,8 +122,8 @@ export class Transaction implements Member {
   /** Waits until no other transaction of this coordinator uses its keys, or a group has run it. */
   private *takeKeys(): Flow<void> {
     // An explanation shows the transaction's own steps.
-    const member = this.request.isExplained === true ? undefined : this;
-    const entry = (this.entry = this.env.queues.join(this.keys, member));
+    const grouping = this.request.isExplained === true ? 'runsAlone' : 'mayJoin';
+    const entry = (this.entry = this.env.queues.join(this.keys, this, grouping));
     if (entry.isRunning) return;
     const terms = { cause: 'key', untilMs: lastStartOf(this.scope), failure: contended('none') } as const;
     yield* this.env.dispatcher.wait(this.ticket, terms, (start) => {
@@ -168,7 +168,7 @@ export class Transaction implements Member {
       const attempt = this.nextAttempt({ scope, operations, primary, writer, trace, number, leaseMs, turn });
       const result = yield* caught(attempt.decide());
       const tookMs = env.cycle.nowMs - beganMs;
-      this.record(result, beganMs, attempt.obstacles);
+      this.record(result, beganMs, attempt.blockedKeys);
       if (typeof result !== 'string') {
         this.last = attempt;
         return unlessFailed(result);
@@ -191,20 +191,20 @@ export class Transaction implements Member {
     const entry = must(this.entry, 'a transaction attempts once it has its keys');
     const isWrite = options.operations.some(({ action }) => action.kind !== 'check');
     env.queues.borrow(entry);
-    const mayLead = isWrite && entry.member !== undefined;
+    const mayLead = isWrite && entry.grouping !== 'runsAlone';
     if (mayLead && env.queues.followersOf(entry).length > 0 && env.mayGroup())
       return new Group(env, this, entry, options);
     env.queues.returnBorrowed(entry);
     return new Attempt(env, options);
   }
 
-  private record(result: AttemptResult | Failed, beganMs: number, obstacles: readonly Obstacle[]): void {
+  private record(result: AttemptResult | Failed, beganMs: number, blockedKeys: readonly BlockedKey[]): void {
     const { deadlineMs, timeoutMs } = this.scope;
     this.attempts.push({
       afterMs: Math.max(0, beganMs - (deadlineMs - timeoutMs)),
       tookMs: this.env.cycle.nowMs - beganMs,
       outcome: outcomeOf(result),
-      blocked: obstacles.map(({ operation, intent }) => ({ operation, trace: intent?.trace ?? '' })),
+      blocked: blockedKeys.map(({ operation, intent }) => ({ operation, trace: intent?.trace ?? '' })),
       ...(this.share && { group: this.share.report() }),
     });
   }
@@ -214,7 +214,9 @@ export class Transaction implements Member {
     const { scheduler, keys, cycle, queues } = this.env;
     yield* attempt.cleanUp(turn);
     if (this.entry !== undefined) queues.returnQuiet(this.entry);
-    const waits = attempt.obstacles.map(({ key, intent, ageMs }) => keys.settler.waitFor(key, intent, ageMs));
+    const waits = attempt.blockedKeys.map(({ key, intent, ageMs }) =>
+      keys.settler.waitFor(key, intent, ageMs),
+    );
     const failed = (yield* scheduler.all(waits)).find((each) => each instanceof Failed);
     yield* scheduler.sleep(new Prng(cycle.nextId() + cycle.nowMs * 1_000).next() * backoffMsMax);
     if (failed !== undefined) throw new Failed(unsent(failed.failure));
