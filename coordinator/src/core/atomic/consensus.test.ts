@@ -7,8 +7,8 @@ import { ConsensusOperation, type ConsensusReport } from './consensus.ts';
 import { KnownLeads } from './known-leads.ts';
 import { scopeOf } from './scope.ts';
 
-/** A delete whose first lead, a, stays silent, so that b is asked. */
-function passedOverToB() {
+/** A delete that has been proposed to its lead, a. */
+function proposedToA() {
   const env = new ScriptedEnv();
   const reports: ConsensusReport[] = [];
   const scope = scopeOf('internal', { atMs: 0, timeoutMs: 5_000 }, env.nowMs);
@@ -24,6 +24,12 @@ function passedOverToB() {
     report: (report) => reports.push(report),
   });
   operation.begin(env);
+  return { env, operation, reports };
+}
+
+/** The first lead stays silent, so that b is asked. */
+function passedOverToB() {
+  const { env, operation, reports } = proposedToA();
   env.advance(operation, 1_250);
   expect(env.requests()).toEqual(['a propose', 'b propose']);
   return { env, operation, reports };
@@ -43,5 +49,20 @@ it('a write that every lead so far has refused as busy fails without effect', ()
   const { env, operation, reports } = passedOverToB();
   env.refuse(operation, 'a', 'propose', 'busy');
   env.refuse(operation, 'b', 'propose', 'busy');
+  expect(reports).toMatchObject([{ failure: { code: 'overloaded', outcome: 'none' } }]);
+});
+
+// @rule 31
+it('a busy lead loses its key if a majority of the owners have room', () => {
+  const { env, operation } = proposedToA();
+  env.refuse(operation, 'a', 'propose', 'busy');
+  expect(env.requests()).toEqual(['a propose', 'b propose']);
+});
+
+// @rule 31
+it('a busy lead keeps its key if another owner is busy too', () => {
+  const { env, operation, reports } = proposedToA();
+  env.node('c').windows.write.expect(1_000, env.nowMs);
+  env.refuse(operation, 'a', 'propose', 'busy');
   expect(reports).toMatchObject([{ failure: { code: 'overloaded', outcome: 'none' } }]);
 });

@@ -173,7 +173,7 @@ export class ConsensusOperation implements Operation {
     if (failure === 'internal' && this.brokenLeads >= BROKEN_LEADS_MAX) {
       this.fail(env, { code: 'internal', outcome: this.outcome });
     } else if (failure === 'busy' && proposal.status === 'open') {
-      this.onLeadBusy(env);
+      this.onLeadBusy(env, node);
     } else if (this.proposals.open === undefined) {
       this.replaceLead(env, node);
     }
@@ -340,11 +340,16 @@ export class ConsensusOperation implements Operation {
   }
 
   /**
-   * Taking the key from a lead that is only busy would add ballots to the load, so the operation is refused. But if an
-   * earlier lead may have applied it, that would leave its client with an unknown outcome. A transaction settles its own.
+   * A slower node stays busy with the copies of what the others accept, so they take its key if a majority has room. Otherwise
+   * new ballots would only add to the load, and the operation is refused. But if an earlier lead may have applied it, that
+   * would leave its client with an unknown outcome. A transaction settles its own.
    */
-  private onLeadBusy(env: OperationEnv): void {
-    if (this.outcome === 'unknown' && this.options.command.step === undefined)
+  private onLeadBusy(env: OperationEnv, lead: string): void {
+    const withRoom = this.preferences.owners.filter(
+      (name) => name !== lead && this.mayLead(env, name) && !env.node(name).windows.write.isFull(env.nowMs),
+    );
+    if (withRoom.length >= this.quorum.w) this.replaceLead(env, lead);
+    else if (this.outcome === 'unknown' && this.options.command.step === undefined)
       this.retryAfter(env, BACKOFF_MS_MAX);
     else this.refuse(env);
   }
