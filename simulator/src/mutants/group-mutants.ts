@@ -2,16 +2,23 @@ import type { Mutant, NamedTest } from './mutant.ts';
 
 const GROUP = 'coordinator/src/core/transactions/group.ts';
 const COPIES = 'coordinator/src/core/transactions/copies.ts';
+const TRANSACTION = 'coordinator/src/core/transactions/transaction.ts';
+const CONSENSUS = 'coordinator/src/core/atomic/consensus.ts';
 
 const scenario = (title: string): NamedTest => ({
   file: 'simulator/src/scenarios/transactions/groups.test.ts',
   title,
 });
 
+const recovery = (title: string): NamedTest => ({
+  file: 'simulator/src/scenarios/overload/recovery.integration.test.ts',
+  title,
+});
+
 const OWN_RESULTS = scenario('commits once, and gives each member its own result, revision and ETag');
 const RETRIES = scenario("answers a member's retry from a receipt that lasts 1000 ms, in a group too");
 
-/** Bugs in how transactions that wait for each other commit as one. */
+/** Bugs in how transactions that wait for each other commit as one, and in how they get over a burst. */
 export const GROUP_MUTANTS: readonly Mutant[] = [
   {
     name: 'members-see-old-values',
@@ -89,8 +96,8 @@ export const GROUP_MUTANTS: readonly Mutant[] = [
     name: 'group-waits-for-every-key',
     breaks: "rule 59: one member's silent key holds up the others",
     file: GROUP,
-    from: 'this.isLeaders(i) ? scope : ofFollowers',
-    to: 'scope',
+    from: 'Math.min(forMs, spareMs)',
+    to: 'Math.max(forMs, spareMs)',
     killedBy: scenario('goes on without a member whose key is silent'),
   },
   {
@@ -118,5 +125,75 @@ export const GROUP_MUTANTS: readonly Mutant[] = [
     killedBy: scenario(
       'keeps its keys until its commit ends, although its refused leader has run out of time',
     ),
+  },
+  {
+    name: 'group-leaves-late-holds',
+    breaks: 'rule 59: a hold that the group has given up blocks its key',
+    file: 'coordinator/src/core/transactions/attempt.ts',
+    from: 'isGivenUp = true;',
+    to: '',
+    killedBy: scenario('drops a hold that is stored after it has given the key up'),
+  },
+  {
+    name: 'group-ignores-pace',
+    breaks: 'rule 59: a group takes more keys than the nodes can hold in time',
+    file: 'coordinator/src/core/transactions/key-queues.ts',
+    from: ': pace.keysMax',
+    to: ': TRANSACTION_KEYS_MAX',
+    killedBy: scenario('takes fewer keys if the nodes were slow to hold those of the group before it'),
+  },
+  {
+    name: 'many-holds-get-no-more-time',
+    breaks: 'rule 59: keys that only wait behind each other count as silent',
+    file: GROUP,
+    from: ' + this.keys.length',
+    to: '',
+    killedBy: recovery('orders through two coordinators'),
+  },
+  {
+    name: 'late-leader-begins',
+    breaks: 'rule 54: a popular key is held for transactions that then time out',
+    file: TRANSACTION,
+    from: 'pace?.isTooLate(scope, beganMs) === true',
+    to: 'beganMs === Infinity',
+    killedBy: recovery('orders with a short timeout'),
+  },
+  {
+    name: 'late-transaction-begins',
+    breaks: 'rule 54: overloaded nodes store intents for transactions that then time out',
+    file: TRANSACTION,
+    from: 'tenantPace.isTooLate(this.scope, this.env.cycle.nowMs)',
+    to: 'this.env.cycle.nowMs === Infinity',
+    killedBy: recovery('transactions that share no key'),
+  },
+  {
+    name: 'lease-ignores-pace',
+    breaks: "rule 54: coordinators keep aborting each other's slow groups",
+    file: TRANSACTION,
+    from: '2 * (pace ?? tenantPace).attemptMs',
+    to: '0',
+    killedBy: scenario('is no longer aborted by waiting writes once it is known to be slow'),
+  },
+  {
+    name: 'slow-lead-keeps-its-keys',
+    breaks: 'rule 31: atomic writes are refused although a majority has room',
+    file: CONSENSUS,
+    from: 'withRoom.length >= this.quorum.w',
+    to: 'withRoom.length < 0',
+    killedBy: {
+      file: 'coordinator/src/core/atomic/consensus.test.ts',
+      title: 'a busy lead loses its key if a majority of the owners have room',
+    },
+  },
+  {
+    name: 'busy-owners-take-keys',
+    breaks: 'rule 31: claims add to the load of owners that are all busy',
+    file: CONSENSUS,
+    from: 'withRoom.length >= this.quorum.w',
+    to: 'withRoom.length > 0',
+    killedBy: {
+      file: 'coordinator/src/core/atomic/consensus.test.ts',
+      title: 'a busy lead keeps its key if another owner is busy too',
+    },
   },
 ];

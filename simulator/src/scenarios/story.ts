@@ -40,6 +40,8 @@ export interface RequestOptions extends Partial<Omit<Quorum, 'withoutOwners' | '
   readonly sequence?: number;
   readonly ttlSeconds?: number;
   readonly keepsTtl?: boolean;
+  /** Writes as with `replace=1`. */
+  readonly replaces?: boolean;
   /** Writes as in an `lww` bucket. */
   readonly isLww?: boolean;
   /** Called when the response arrives. */
@@ -309,7 +311,7 @@ export class Story {
       isDelete: deleted,
       context,
       condition,
-      replace: undefined,
+      replace: options.replaces === true ? { marker: undefined, isRetry: false } : undefined,
       keepsTtl,
       isLww,
       mayOverwrite: () => isLww,

@@ -14,8 +14,9 @@ import { commandOfStep, type StepFields } from '../atomic/command.ts';
 import { clockFor } from '../atomic/expiry-clock.ts';
 import type { Writer } from '../atomic/lanes.ts';
 import type { Voted } from '../atomic/results.ts';
-import type { Scope } from '../atomic/scope.ts';
+import { type Scope, settlingScope } from '../atomic/scope.ts';
 import type { Held } from '../atomic/settler.ts';
+import { contended } from '../client.ts';
 import { caught, Failed, type Flow, unlessFailed } from '../flow/flow.ts';
 import { unsent } from '../request/run.ts';
 import type { TransactionOperation, TransactionResult } from './contract.ts';
@@ -121,10 +122,36 @@ export class Attempt {
     return settler.apply({ ...intent, updates: this.updates }, decision, onSending);
   }
 
-  *prepare(index: number, scope = this.options.scope): Flow<Voted> {
+  *prepare(index: number): Flow<Voted> {
+    return this.recordPrepare(index, yield* this.sendPrepare(index, this.options.scope));
+  }
+
+  /**
+   * Prepares a key that the attempt can do without, and gives it up at `untilMs`. The nodes may still store the intent, and it
+   * would block the key for its whole lease. So the step runs on, and its intent is then dropped.
+   */
+  *prepareUntil(index: number, untilMs: number): Flow<Voted> {
+    const { scheduler, cycle, keys } = this.env;
+    const { key } = this.operationAt(index);
+    const step = this.sendPrepare(index, { ...settlingScope(cycle.nowMs), atMs: this.options.scope.atMs });
+    let isGivenUp = false;
+    function* dropIfGivenUp(): Flow<Voted> {
+      const result = yield* step;
+      const own = result.reply.verdict === 'prepared' ? result.value.intent : undefined;
+      if (isGivenUp && own !== undefined) yield* keys.settler.drop([{ key, mark: own.mark }]);
+      return result;
+    }
+    const giveUp = (): Failed => {
+      isGivenUp = true;
+      return new FailedAt(contended('none'), index);
+    };
+    return this.recordPrepare(index, yield* scheduler.until(untilMs, dropIfGivenUp(), giveUp));
+  }
+
+  private sendPrepare(index: number, scope: Scope): Flow<Voted> {
     assert(this.decision === 'open', 'an attempt prepares nothing after its decision');
     const { operations, leaseMs, trace, turn } = this.options;
-    const { key, action } = this.operationAt(index);
+    const { action } = this.operationAt(index);
     const toCommit = index === this.primary ? operations : [];
     const step = {
       kind: 'prepare' as const,
@@ -137,7 +164,11 @@ export class Attempt {
       listBytes: bytesOfList(toCommit.map((each) => each.key)),
       counters: countingIn(toCommit).length,
     };
-    const result = yield* this.run(index, step, { action, turn }, scope);
+    return this.run(index, step, { action, turn }, scope);
+  }
+
+  private recordPrepare(index: number, result: Voted): Voted {
+    const { key, action } = this.operationAt(index);
     const { reply, value } = result;
     if (reply.verdict === 'prepared')
       this.values[index] = this.env.keys.registers.unlessDamaged('none', () => requireIntent(value, action));

@@ -18,8 +18,13 @@ import { FailedAt } from './results.ts';
 
 /** All updates are stored in the primary, and go to each of its replicas. */
 const GROUP_BYTES_MAX = 256 * 1024;
-/** A key that only followers need gets this long, or on slow disks this many times what the primary took. */
+/** A key that only followers need gets this long, or on slow disks this many times what the primary took, and once more for each key. */
 const FOLLOWERS_KEY = { ms: 250, primaries: 8 };
+/**
+ * The holds should take at most this long, which is below the backlog at which a node refuses to lead, and at most this share of
+ * the timeout. But on slow disks even a few take this many times what the primary took.
+ */
+const HOLDS = { ms: 400, share: 1 / 5, primaries: 6 };
 
 /**
  * One attempt for the transaction that is first in its queues, the leader, and for those that wait for its keys (rule 59).
@@ -109,14 +114,23 @@ export class Group {
     if (first.reply.verdict !== 'prepared') throw new FailedAt(NO_ROOM, primary);
 
     const { nowMs } = env.cycle;
-    const forMs = Math.max(FOLLOWERS_KEY.ms, FOLLOWERS_KEY.primaries * (nowMs - beganMs));
+    const primaryMs = nowMs - beganMs;
+    const forMs = Math.max(FOLLOWERS_KEY.ms, (FOLLOWERS_KEY.primaries + this.keys.length) * primaryMs);
     // The leader keeps half of its time for the commit.
     const spareMs = (scope.deadlineMs - nowMs) / 2;
-    const ofFollowers: Scope = { ...scope, origin: 'internal', deadlineMs: nowMs + Math.min(forMs, spareMs) };
+    const untilMs = nowMs + Math.min(forMs, spareMs);
     const others = [...this.keys.keys()].filter((i) => i !== primary);
     const rest = yield* env.scheduler.all(
-      others.map((i) => attempt.prepare(i, this.isLeaders(i) ? scope : ofFollowers)),
+      others.map((i) => (this.isLeaders(i) ? attempt.prepare(i) : attempt.prepareUntil(i, untilMs))),
     );
+    const allowedMs = Math.max(
+      Math.min(HOLDS.ms, HOLDS.share * scope.timeoutMs),
+      HOLDS.primaries * primaryMs,
+    );
+    // A late hold counts half. After a tiny group the pace would seem fast, and the next leader would begin too late again.
+    const held = this.keys.length - rest.filter((each) => each instanceof Failed).length / 2;
+    env.queues.paceOf(this.entry)?.recordHolds(held, env.cycle.nowMs - nowMs, allowedMs);
+
     const copies = new Copies(attempt.id);
     const missed = new Set<QueueEntry<GroupMember>>();
     for (const [i, prepare] of rest.toSpliced(primary, 0, first).entries()) {

@@ -2,6 +2,7 @@ import { must } from '@circlet/shared/assert.ts';
 import { latin1 } from '@circlet/shared/codec/bytes.ts';
 import type { FullKey } from '@circlet/shared/ring/key.ts';
 import { TRANSACTION_KEYS_MAX } from '@circlet/shared/transaction/limits.ts';
+import { Pace } from './pace.ts';
 
 /**
  * Whether a transaction may be in a group. It never returns to an earlier state.
@@ -29,6 +30,7 @@ interface KeyQueue<T> {
   running: QueueEntry<T> | undefined;
   /** In order of arrival. */
   readonly waiting: Set<QueueEntry<T>>;
+  readonly pace: Pace;
 }
 
 /** A key is busy if so many wait for it, and at least this share of those that wait for the busiest key of its group. */
@@ -59,12 +61,22 @@ export class KeyQueues<T> {
     return this.queues.get(latin1(key))?.waiting ?? [];
   }
 
+  /** Returns the pace of the entry's busiest key, if others wait for that. */
+  paceOf({ names }: QueueEntry<T>): Pace | undefined {
+    let busiest: KeyQueue<T> | undefined;
+    for (const name of names) {
+      const queue = this.queueOf(name);
+      if (queue.waiting.size > (busiest?.waiting.size ?? 0)) busiest = queue;
+    }
+    return busiest?.pace;
+  }
+
   /** The entry is running at once if it can. */
   join(keys: readonly FullKey[], transaction: T, grouping: Grouping): QueueEntry<T> {
     const names = new Set(keys.map((key) => latin1(key)));
     const entry = { number: ++this.lastNumber, names, borrowed: [], transaction, grouping, isRunning: false };
     for (const name of names) {
-      const queue = this.queues.get(name) ?? { running: undefined, waiting: new Set() };
+      const queue = this.queues.get(name) ?? { running: undefined, waiting: new Set(), pace: new Pace() };
       queue.waiting.add(entry);
       this.queues.set(name, queue);
     }
@@ -77,15 +89,17 @@ export class KeyQueues<T> {
     this.leaveNames(entry, key === undefined ? [...entry.names] : [latin1(key)]);
   }
 
-  /** Borrows keys for as many followers as a group has room for. Those that arrived first go first. */
+  /** Borrows keys for as many followers as the nodes can hold in time, and at least for one. Those that arrived first go first. */
   borrow(leader: QueueEntry<T>): void {
-    if (leader.grouping === 'runsAlone') return;
+    const pace = this.paceOf(leader);
+    if (leader.grouping === 'runsAlone' || pace === undefined) return;
     // The set grows during the loop, so the followers of followers count too.
     for (const held of leader.names)
       for (const entry of this.queueOf(held).waiting) {
         if (entry.grouping === 'runsAlone' || !this.mayStart(entry, leader)) continue;
         const names = [...entry.names].filter((name) => !leader.names.has(name));
-        if (leader.names.size + names.length > TRANSACTION_KEYS_MAX) return;
+        const keysMax = leader.borrowed.length === 0 ? TRANSACTION_KEYS_MAX : pace.keysMax;
+        if (leader.names.size + names.length > keysMax) return;
         for (const name of names) {
           leader.names.add(name);
           leader.borrowed.push(name);

@@ -9,7 +9,7 @@ import type { Ticket } from '../admission/admission.ts';
 import { weightOfTransaction } from '../admission/costs.ts';
 import type { Writer } from '../atomic/lanes.ts';
 import { lastStartOf, type Scope } from '../atomic/scope.ts';
-import { contended } from '../client.ts';
+import { contended, overloaded } from '../client.ts';
 import { caught, Failed, type Flow, unlessFailed } from '../flow/flow.ts';
 import { unsent } from '../request/run.ts';
 import { Attempt, type AttemptOptions, type AttemptResult, type BlockedKey } from './attempt.ts';
@@ -22,6 +22,7 @@ import {
 import type { GroupMember, Share, TransactionEnv } from './env.ts';
 import { Group } from './group.ts';
 import type { QueueEntry } from './key-queues.ts';
+import type { Pace } from './pace.ts';
 import { FailedAt } from './results.ts';
 
 /** For how long others leave a first attempt's intents alone, and so how long a dead coordinator holds up its keys. */
@@ -38,7 +39,7 @@ export class Transaction implements GroupMember {
   readonly scope: Scope;
   share: Share | undefined;
   private readonly env: TransactionEnv;
-  private readonly ticket: Ticket;
+  readonly ticket: Ticket;
   private readonly keys: readonly FullKey[];
   private entry: QueueEntry<GroupMember> | undefined;
   /** Its own attempt, or the group that it leads, that has produced the result. */
@@ -58,9 +59,11 @@ export class Transaction implements GroupMember {
     return must(share ?? (last instanceof Attempt ? last : undefined), 'a success has an attempt').values;
   }
 
-  *decide(): Flow<TransactionResult> {
+  /** `tenantPace` is shared by the open transactions of its tenant. */
+  *decide(tenantPace: Pace): Flow<TransactionResult> {
     const { operations, identity } = this.request;
     yield* this.waitForDispatch();
+    if (tenantPace.isTooLate(this.scope, this.env.cycle.nowMs)) throw new Failed(overloaded('none'));
     for (;;) {
       yield* this.waitForKeys();
       // The wait ends either with the keys, or with a share in the group that another transaction leads.
@@ -73,7 +76,9 @@ export class Transaction implements GroupMember {
       if (this.env.cycle.nowMs >= lastStartOf(this.scope)) throw new Failed(contended('none'));
     }
     const primary = must(this.keys[primaryOf(operations)], 'a transaction has a key');
-    return yield* this.env.keys.lanes.asWriter(primary, identity, (writer) => this.makeAttempts(writer));
+    return yield* this.env.keys.lanes.asWriter(primary, identity, (writer) =>
+      this.makeAttempts(writer, tenantPace),
+    );
   }
 
   /**
@@ -157,17 +162,34 @@ export class Transaction implements GroupMember {
     if (this.entry !== undefined) this.env.queues.leave(this.entry, key);
   }
 
-  private *makeAttempts(writer: Writer): Flow<TransactionResult> {
+  private *makeAttempts(writer: Writer, tenantPace: Pace): Flow<TransactionResult> {
     const { env, scope } = this;
     const { operations, trace = '', atMs } = this.request;
     const primary = primaryOf(operations);
+    const entry = must(this.entry, 'a transaction attempts once it has its keys');
     let leaseMs = INTENT_LEASE_MS;
     let turn: Turn | undefined;
     for (let number = 0; ; number++) {
       const beganMs = env.cycle.nowMs;
-      const attempt = this.nextAttempt({ scope, operations, primary, writer, trace, number, leaseMs, turn });
+      const pace = env.queues.paceOf(entry);
+      if (pace?.isTooLate(scope, beganMs) === true) throw new Failed(contended('none'));
+      leaseMs = Math.min(
+        INTENT_LEASE_MS_MAX,
+        Math.max(leaseMs, Math.ceil(2 * (pace ?? tenantPace).attemptMs)),
+      );
+      const attempt = this.nextAttempt(entry, {
+        scope,
+        operations,
+        primary,
+        writer,
+        trace,
+        number,
+        leaseMs,
+        turn,
+      });
       const result = yield* caught(attempt.decide());
       const tookMs = env.cycle.nowMs - beganMs;
+      if (result !== 'blocked') (pace ?? tenantPace).recordAttempt(tookMs);
       this.record(result, beganMs, attempt.blockedKeys);
       if (typeof result !== 'string') {
         this.last = attempt;
@@ -186,9 +208,8 @@ export class Transaction implements GroupMember {
   }
 
   /** A transaction that only checks leads no group. A group's steps count as writes, and reading must leave nothing (rule 56). */
-  private nextAttempt(options: AttemptOptions): Attempt | Group {
+  private nextAttempt(entry: QueueEntry<GroupMember>, options: AttemptOptions): Attempt | Group {
     const { env } = this;
-    const entry = must(this.entry, 'a transaction attempts once it has its keys');
     const isWrite = options.operations.some(({ action }) => action.kind !== 'check');
     env.queues.borrow(entry);
     const mayLead = isWrite && entry.grouping !== 'runsAlone';

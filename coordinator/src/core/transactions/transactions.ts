@@ -23,6 +23,7 @@ import {
 } from './contract.ts';
 import type { TransactionEnv } from './env.ts';
 import { KeyQueues } from './key-queues.ts';
+import { TenantPaces } from './pace.ts';
 import { canAllNodesGroup, earlierProcesses } from './releases.ts';
 import { resultOfChecks, resultOfFailed } from './results.ts';
 import { readUnchanged, snapshotOf } from './snapshot.ts';
@@ -40,6 +41,7 @@ export class Transactions {
   private readonly requests: ActiveRequests;
   /** Those that are not decided yet. */
   private readonly open = new Set<Transaction>();
+  private readonly paces = new TenantPaces();
 
   constructor(
     cycle: Cycle,
@@ -125,7 +127,9 @@ export class Transactions {
 
   private *decide(transaction: Transaction): Flow<TransactionResult | Failed> {
     this.open.add(transaction);
-    const result = yield* caught(transaction.decide());
+    const result = yield* caught(
+      this.paces.using(transaction.ticket.tenant, (pace) => transaction.decide(pace)),
+    );
     this.open.delete(transaction);
     return result;
   }

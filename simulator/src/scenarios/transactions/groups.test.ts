@@ -196,6 +196,42 @@ describe('a group of transactions', () => {
     expect(b!.result).toBeUndefined();
   });
 
+  it('drops a hold that is stored after it has given the key up', () => {
+    const { tx, world, first } = shop();
+    const late = world.tap(tx.step('p', 'prepare', 'b'), 'hold');
+    const drops = world.tap(tx.step('p', 'drop', 'b'), 'watch');
+    first();
+    tx.send('p', order('a'));
+    tx.send('p', order('b'), { timeoutMs: 200 });
+    world.run(400);
+    late.release();
+    world.run(100);
+    expect([drops.seen, tx.intents()]).toEqual([1, []]);
+  });
+
+  it('takes fewer keys if the nodes were slow to hold those of the group before it', () => {
+    const { tx, world, commits, first } = shop();
+    const slow = world.tap(tx.step('p', 'prepare', 'b'), 'hold');
+    first();
+    for (const name of 'abcde') tx.send('p', order(name), { timeoutMs: 600 });
+    world.run(200);
+    const calls = ['f', 'g', 'h', 'i', 'j'].map((name) => tx.send('p', order(name)));
+    slow.release();
+    expect(new Set(calls.map((call) => outcomeOf(tx.result(call))))).toEqual(new Set(['committed']));
+    expect(commits.seen).toBe(3);
+  });
+
+  it('is no longer aborted by waiting writes once it is known to be slow', () => {
+    const { tx, world, ofGroup, first } = shop();
+    world.tap(ofGroup('commit'), { delayMs: 700 });
+    first();
+    for (let i = 0; i < 50; i++)
+      world.time.after(200 * Math.floor(i / 2), () => tx.send('p', order(`o${i}`)));
+    world.run(2_200);
+    tx.alone('stock').written('q', increment());
+    expect(world.logCount('intent_settled')).toBe(0);
+  });
+
   it('forms again after a pause in which the keys of all followers were silent', () => {
     const { tx, world, commits, first } = shop();
     const lost = ['b', 'c', 'd'].map((name) => world.tap(tx.step('p', 'prepare', name), 'hold'));

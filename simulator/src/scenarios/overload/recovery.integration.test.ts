@@ -1,0 +1,34 @@
+import { newSeeds } from '@circlet/shared/testing/cases.ts';
+import { describe, expect, it } from 'vitest';
+import { drawTrial, runTrial, type Trial } from './trial.ts';
+
+const BURST: Trial = {
+  seed: 1,
+  kinds: ['order'],
+  timeoutMs: 1_000,
+  coordinators: 1,
+  entriesPerSecond: 150,
+  syncMs: 1,
+  slowness: 1,
+  stalled: [],
+  seconds: 10,
+};
+
+/** These are written out, so that they outlast a change to what the seeds draw. */
+const HARD_TRIALS: Readonly<Record<string, Trial>> = {
+  'orders with a short timeout': BURST,
+  'orders through two coordinators': { ...BURST, timeoutMs: 5_000, coordinators: 2 },
+  'transactions that share no key': { ...BURST, kinds: ['transfer'], coordinators: 2 },
+};
+
+const SEEDS = [4, 18, 24, 40, ...newSeeds(40)];
+
+// @rule 54
+// @rule 59
+describe('a load is served again within 15 s of a burst or a stall', () => {
+  const drawn = SEEDS.map((seed): [string, Trial] => [`seed ${seed}`, drawTrial(seed)]);
+  it.each([...Object.entries(HARD_TRIALS), ...drawn])('%s', (_, trial) => {
+    const { hasRecovered, periods } = runTrial(trial);
+    expect(hasRecovered, JSON.stringify({ trial, periods })).toBe(true);
+  });
+});
