@@ -1,5 +1,6 @@
 import { DatabaseSync } from 'node:sqlite';
 import { toOpenError } from '../../sqlite/errors.ts';
+import { StoreDamaged, StoreUnusable } from '../errors.ts';
 import type { StoreFiles } from './durable-engine.ts';
 import { ensureWritable, lockPathOf } from './store-access.ts';
 
@@ -22,7 +23,11 @@ export class StoreLock {
       this.file.exec('PRAGMA journal_mode = MEMORY; BEGIN EXCLUSIVE');
     } catch (error) {
       this.file.close();
-      throw toOpenError(path, error);
+      const refusal = toOpenError(path, error);
+      // Damage to the lock file says nothing about the store, which must not be quarantined for it.
+      throw refusal instanceof StoreDamaged
+        ? new StoreUnusable(`${lockPathOf(path)} is damaged. It holds no data, so delete it`)
+        : refusal;
     }
   }
 

@@ -118,6 +118,8 @@ it('a file that is in use, of a later version, or of another application is not 
   expect(() => openWithQuarantine(path)).toThrow(/another process has this store open/);
   rmSync(`${path}.is-damaged`);
   holder.close();
+  writeFileSync(`${path}.lock`, 'no database '.repeat(100));
+  expect(() => openWithQuarantine(path)).toThrow(/\.lock is damaged/);
   // The file may belong to a later version.
   const later = fresh();
   filled(later);
