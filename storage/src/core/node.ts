@@ -189,6 +189,7 @@ export class StorageNode implements Machine<StorageEvent, StorageEffect>, Cycle 
       const ring = new Ring(decodeTopology(stored), options.clusterKey);
       if (store.mayHaveLostCommits) reaper.checkAfterWalLoss(ring);
       this.components.activate(ring, 'stored');
+      this.components.antiEntropy.catchUp.start();
     }
     this.effects.push(after(TICK_MS, { kind: 'tick' }));
   }

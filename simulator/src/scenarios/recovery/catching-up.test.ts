@@ -183,3 +183,18 @@ it('rows that are lost in a change of NATS server are sent again', () => {
   world.run(5_000);
   expect(lacking()).toBe(0);
 });
+
+it('a holder that has restarted still reports its hints as a backlog', () => {
+  const story = new Story({ seed: 1, storage: 4, repair });
+  const { world, A, D } = story;
+  world.stop(A);
+  story.written(story.put('p', 'v', { w: 3 }));
+  world.stop(D);
+  world.tap({ kind: 'hintPull' }, 'drop');
+  world.start(A);
+  world.run(5_000);
+  world.start(D);
+  world.run(20);
+  world.until(() => world.node(D).readiness.ready, 5_000);
+  expect(world.node(D).backlogOf(A)).toBe(1);
+});

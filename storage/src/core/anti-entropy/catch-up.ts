@@ -77,6 +77,11 @@ export class CatchUp {
     }
   }
 
+  /** Hints that are on the disk at the start are from an absence that this boot has not seen. */
+  start(): void {
+    for (const { target } of this.replicas.hints?.backlogs ?? []) this.onAway(target);
+  }
+
   /** Records a coordinator's write to a row. */
   onWrite({ key, prefix }: Locator): void {
     if (!this.getsNoHint(key)) return;
