@@ -60,13 +60,13 @@ export const storageOptions = {
     min: 0,
     max: 86_400,
     fallback: 5,
-    help: 'Seconds between comparisons with another owner. 0 turns off anti-entropy, the scrub and reap rounds, so deleted data is never removed.',
+    help: 'Seconds between comparisons with another owner. 0 turns off anti-entropy, catching up without hints, the scrub and reap rounds, so deleted data is never removed.',
   }),
   repairKibPerSecond: integer({
     min: 1,
     max: 1024 * 1024,
     fallback: 8 * 1024,
-    help: 'Rate limit for anti-entropy, in KiB per second. If you set this option, moves and refills get a separate limit of the same size. Otherwise they use the time that requests leave.',
+    help: 'Rate limit for anti-entropy and for catching up without hints, in KiB per second. If you set this option, moves and refills get a separate limit of the same size. Otherwise they use the time that requests leave.',
   }),
   diskIops: integer({
     min: 100,
@@ -84,7 +84,7 @@ export const storageOptions = {
     min: 60,
     max: 365 * 86_400,
     fallback: 86_400,
-    help: 'Seconds between reap rounds, which remove deleted data. Idempotency keys are remembered for at least this long. Use the same value on all nodes.',
+    help: 'Seconds between reap rounds, which remove deleted data. A large store can need longer. Idempotency keys are remembered for at least this long. Use the same value on all nodes.',
   }),
   backupDir: text({
     fallback: '',
