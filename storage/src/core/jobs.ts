@@ -108,11 +108,13 @@ export const JOBS: Readonly<Record<JobName, Job>> = {
     run: (node, cycle, size) => node.buildTrees(cycle, size),
     progress: (node) => node.antiEntropy.buildProgress,
   },
-  catch_up: { rows: 'scattered', restoresCopies: true, mustKeepUp: true, limit: 'repair' },
+  catch_up: { rows: 'scattered', rowsMax: 64, restoresCopies: true, mustKeepUp: true, limit: 'repair' },
   anti_entropy: { rows: 'scattered', restoresCopies: true, mustKeepUp: true, limit: 'repair' },
   repair_merge: { rows: 'scattered', isWriting: true, restoresCopies: true, mustKeepUp: true },
   scrub: {
     rows: 'scattered',
+    // Each lookup can miss the cache, which the first slice and one after a cheap recount do not expect.
+    rowsMax: 16,
     isDue: (node) => node.scrubber.isDue,
     run: (node, cycle, size) => node.scrubber.scrubNext(cycle, size),
     progress: (node) => node.scrubber.progress,
