@@ -75,7 +75,7 @@ export const TRANSACTIONS: typeof SCENARIOS = {
   },
 
   async 'Commit a transaction: steps with two TTLs on many new keys take two requests'(stage) {
-    stage.proxy.next(undefined, undefined, problem(400, 'invalid_parameter'));
+    stage.proxy.next(undefined, undefined, problem(400, 'invalid_parameter', {}));
     await stage.call('commit', { steps: ['a', 'b', 'c'].flatMap(twoTtls) });
     expect(await stored(stage)).toEqual({ a: 2, b: 2, c: 2 });
   },
