@@ -28,7 +28,7 @@ export const heartbeat = withTail(
   {
     /** What a coordinator understands (`peer.ts`). */
     capabilities: { tag: 192, schema: varint },
-    /** Only 0.5.0 sends and reads it: the weight of the recent requests of the coordinator's quietest tenant. */
+    /** Only 0.5.0 reads it: the weight of the recent requests of the coordinator's quietest tenant. Later releases send 0. */
     quietest: { tag: 193, schema: varint },
   },
 );
