@@ -14,3 +14,11 @@ it.each([
   for (const ms of attemptsMs) pace.recordAttempt(ms);
   expect(pace.isTooLate(scopeOf('internal', { atMs: 0, timeoutMs: 1_000 }, 0), waitedMs)).toBe(isTooLate);
 });
+
+it('attempts of other queues lower the pace, and never raise it', () => {
+  const pace = new Pace();
+  for (let i = 0; i < 2; i++) pace.recordAttempt(3_000);
+  for (let i = 0; i < 30; i++) pace.recordOtherAttempt(200);
+  for (let i = 0; i < 2; i++) pace.recordOtherAttempt(900);
+  expect(pace.attemptMs).toBe(200);
+});

@@ -31,6 +31,11 @@ export class Pace {
     this.lastMs = tookMs;
   }
 
+  /** An attempt of another queue can show that the nodes are fast again. If it was slow, that may be due to its own keys. */
+  recordOtherAttempt(tookMs: number): void {
+    if (tookMs < this.attemptMs) this.recordAttempt(tookMs);
+  }
+
   /** Gives the next group as many keys as the nodes would have held in `allowedMs`. */
   recordHolds(keys: number, tookMs: number, allowedMs: number): void {
     this.keysMax = Math.min(TRANSACTION_KEYS_MAX, Math.floor((keys * allowedMs) / Math.max(1, tookMs)));

@@ -189,7 +189,10 @@ export class Transaction implements GroupMember {
       });
       const result = yield* caught(attempt.decide());
       const tookMs = env.cycle.nowMs - beganMs;
-      if (result !== 'blocked') (pace ?? tenantPace).recordAttempt(tookMs);
+      if (result !== 'blocked') {
+        (pace ?? tenantPace).recordAttempt(tookMs);
+        if (pace !== undefined) tenantPace.recordOtherAttempt(tookMs);
+      }
       this.record(result, beganMs, attempt.blockedKeys);
       if (typeof result !== 'string') {
         this.last = attempt;
