@@ -92,7 +92,7 @@ export const heartbeatAck = withTail(
     earlierCoordinators: { tag: 195, schema: list(nodeName, CHANGED_MAX) },
     /** Goes with `lastBackups`. */
     backupAttempts: { tag: 196, schema: backupAttempts },
-    /** Only 0.5.0 sends and reads it: the least `quietest` in the heartbeats of the node's other coordinators. */
+    /** Only 0.5.0 reads it: the least `quietest` in the heartbeats of the node's other coordinators. Later releases send 0. */
     quietest: { tag: 197, schema: varint },
     /** How long even a small commit takes, rounded. It is 0 on a disk that syncs within a millisecond. */
     syncMs: { tag: 198, schema: varint },
