@@ -59,7 +59,7 @@ export const ADMISSION_MUTANTS: readonly Mutant[] = [
     name: 'waits-outlast-the-timeout',
     breaks: 'rule 58: a request is started when it can only time out',
     file: 'coordinator/src/core/admission/dispatcher.ts',
-    from: 'RUNNING_SHARE = 3 / 8',
+    from: 'RUNNING_SHARE = 1 / 2',
     to: 'RUNNING_SHARE = 0',
     killedBy: { file: FAIRNESS, title: 'is refused within its timeout, and is not applied' },
   },
