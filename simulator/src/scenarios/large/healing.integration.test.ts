@@ -109,5 +109,7 @@ it('a node that sheds copies while it catches up in a saturated cluster gets tho
   world.run(30_000);
   const { written, messages } = story.take();
   expect(messages.rowsRequest).toBeGreaterThan(0);
-  expect(written.filter((key) => !story.ownersAgree(key))).toHaveLength(0);
+  // Copies that overtake each other can leave different superseded ids, which no client sees.
+  const historiesOn = (node: string) => written.map((key) => story.stateAt(node, 'rows', key)?.history);
+  expect(historiesOn('n1')).toEqual(historiesOn('n2'));
 });

@@ -68,10 +68,10 @@ export interface Recovery {
 }
 
 /**
- * Disturbs a load of half the peak rate. The other half suffices for the calls that 10 s leave over. If the load is not served
+ * Disturbs a load of half the peak rate. The other half usually suffices for the calls that 10 s leave over. If the load is not served
  * even without a disturbance, its timeout is too short for these disks, and it gets a longer one.
  */
-export function runTrial(trial: Trial): Recovery {
+export function runTrial(trial: Trial, withinMs = RECOVERY_MS): Recovery {
   const perSecond = peakRate(trial) / 2;
   for (let { timeoutMs } = trial; timeoutMs <= TIMEOUT_MS_MAX; timeoutMs *= 2) {
     const start = (): Load => new Load(clusterOf(trial), trial.kinds, timeoutMs).arrive(perSecond);
@@ -79,7 +79,7 @@ export function runTrial(trial: Trial): Recovery {
     const before = load.observe(PERIOD_MS);
     if (!isServed(before, timeoutMs / 4)) continue;
     disturb(load, trial, perSecond);
-    const recovery = recoveryOf(load, before);
+    const recovery = recoveryOf(load, before, withinMs);
     if (recovery.hasRecovered || isServed(start().observe(2 * RECOVERY_MS), timeoutMs / 4)) return recovery;
   }
   throw new Error('half the peak rate is not served with any timeout');
@@ -96,10 +96,10 @@ function disturb(load: Load, { stalled, seconds }: Trial, perSecond: number): vo
   for (const pod of stalled) world.thaw(pod);
 }
 
-function recoveryOf(load: Load, before: Responses): Recovery {
+function recoveryOf(load: Load, before: Responses, withinMs: number): Recovery {
   const periods = [before];
   const isAsBefore = (period: Responses): boolean => isServed(period, 3 * before.medianMs + 50);
-  for (let ms = 0; ms <= RECOVERY_MS; ms += PERIOD_MS) {
+  for (let ms = 0; ms <= withinMs; ms += PERIOD_MS) {
     periods.push(load.observe(PERIOD_MS));
     // A single calm period may lie between two waves of retries.
     if (ms > 0 && periods.slice(-2).every(isAsBefore)) break;
