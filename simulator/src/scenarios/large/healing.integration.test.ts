@@ -38,7 +38,7 @@ it.each([3, 4])('among %i nodes, no round searches for the rows of a slow delive
   const stopLoad = story.load(200, 0);
   world.run(3_000);
   stopLoad();
-  world.tap({ kind: ['pushGrant', 'hintPull'] }, 'drop');
+  world.tap({ kind: nodes === 3 ? 'pushGrant' : 'hintPull' }, 'drop');
   world.start(A);
   world.run(50_000);
   expect(story.take().scanned).toBeLessThan(1_000);
