@@ -69,6 +69,20 @@ it('the scrub of leaves that are being written stalls no request', () => {
   expect(story.world.alarms).toEqual([]);
 });
 
+it('the scrub recounts the last leaf of its pass at its usual rate', () => {
+  const repair = { everyMs: 1e12, scrubRowsPerSecond: 1e6 };
+  const story = new LargeStory({ vnodes: 1, rowsPerLeaf: 200, readMs: 0, repair });
+  const { world } = story;
+  const keys = Array.from({ length: 2_000 }, (_, n) => keyNamed(`k${n}`));
+  story.corrupt('n1', 'rows', keys.toSorted((a, b) => locate(a).prefix - locate(b).prefix).at(-1));
+  const requests = world.tap({ kind: 'rowsRequest' }, 'drop');
+  runUntil(story, () => requests.seen > 0, 70_000);
+  world.run(1_000);
+  story.take();
+  world.run(3_000);
+  expect(story.take().scannedBy['n1'] ?? 0).toBe(0);
+});
+
 it('replacing a corrupt row stalls no request, and leaves equal trees', () => {
   const story = new LargeStory({ vnodes: 1 });
   const { world, A, C } = story;

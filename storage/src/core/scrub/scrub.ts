@@ -80,8 +80,13 @@ export class Scrub {
     return this.isResting(monoMs) ? undefined : { rows, bytes: bytesFor(rows) };
   }
 
+  /** A pass includes the recounts that follow its last row. */
+  get isInPass(): boolean {
+    return this.cursor !== undefined || this.doubted.size > 0;
+  }
+
   private isResting(monoMs: number): boolean {
-    return this.cursor === undefined && this.doubted.size === 0 && monoMs - this.passBeganMs < PASS_MS_MIN;
+    return !this.isInPass && monoMs - this.passBeganMs < PASS_MS_MIN;
   }
 
   /** The vnodes that the first pass has yet to finish. */

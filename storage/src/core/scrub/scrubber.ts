@@ -75,7 +75,7 @@ export class Scrubber {
     const allowed = { rows: Math.min(size.rows, quota.rows), bytes: Math.min(size.bytes, quota.bytes) };
     const read = this.scrub(cycle, state, state.scrub, allowed);
     const left = { rows: quota.rows - read.rows, bytes: quota.bytes - read.bytes };
-    this.quota = left.rows > 0 && left.bytes > 0 && this.progress !== undefined ? left : undefined;
+    this.quota = left.rows > 0 && left.bytes > 0 && state.scrub.isInPass ? left : undefined;
     return read;
   }
 
