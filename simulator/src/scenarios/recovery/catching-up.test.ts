@@ -167,7 +167,10 @@ it.each([3, 4])(
   },
 );
 
-it('rows that are lost in a change of NATS server are sent again', () => {
+it.each([
+  ['the receiver changes its', ['n1']],
+  ['the senders change their', ['n2', 'n3']],
+])('rows that are lost when %s NATS server are sent again', (_, nodes) => {
   const { world, lacking } = storyWhere((each) => each.stop('n1'));
   const lost = world.tap({ kind: 'rowsResponse' }, 'drop');
   const requests = world.tap(
@@ -176,11 +179,20 @@ it('rows that are lost in a change of NATS server are sent again', () => {
   );
   world.start('n1');
   world.run(5_000);
-  world.bus.failOver('n1', 1);
+  for (const node of nodes) world.bus.failOver(node, 1);
   world.run(10);
   lost.stop();
   requests.stop();
   world.run(5_000);
+  expect(lacking()).toBe(0);
+});
+
+it('a node gets the writes that it missed in a change of NATS server, which gossip overlooks', () => {
+  const { world, lacking } = storyWhere((each) => each.bus.failOver('n1', 200));
+  const changes = world.logCount('member_changed');
+  expect(lacking()).toBe(MISSED.length);
+  world.run(5_000);
+  expect(world.logCount('member_changed')).toBe(changes);
   expect(lacking()).toBe(0);
 });
 

@@ -158,6 +158,7 @@ export class AntiEntropy {
   /** Records that this node has changed its connection to the bus, which loses the rows in flight. */
   onFramesLost(): void {
     for (const { name } of this.state?.ring.topology.members ?? []) this.state?.droppedFrom.add(name);
+    this.catchUp.onFramesLost();
   }
 
   /** Drops the pending work for a peer that has no subscriber on the bus. */

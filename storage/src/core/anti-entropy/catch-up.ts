@@ -54,6 +54,8 @@ export class CatchUp {
   private ticks = 0;
   /** Whether coordinators find a fallback for an absent owner, whose hint then delivers the write. */
   private hasFallbacks = false;
+  /** Whether the peers have yet to hear that this node was off the bus. */
+  private hasLostFrames = false;
 
   constructor(name: string, store: Store, replicas: Replicas, runner: Runner, credits: PushCredits) {
     this.name = name;
@@ -135,6 +137,12 @@ export class CatchUp {
     this.onAway(name, this.absences.get(name)?.history);
   }
 
+  /** Records that this node has lost frames in both directions: copies of writes, and the rows that it has pushed. */
+  onFramesLost(): void {
+    this.hasLostFrames = true;
+    for (const name of this.absences.keys()) this.onDropped(name);
+  }
+
   /** A peer grants one window beyond what it has stored, and none while its disk is full. */
   onGrant(cycle: Cycle, name: string, limit: number, members: number): void {
     const absence = this.absences.get(name);
@@ -160,6 +168,7 @@ export class CatchUp {
       if (!isAlive(peer.name)) this.onAway(peer.name);
       else this.advance(cycle, peer);
     }
+    this.hasLostFrames = false;
     this.ticks++;
     if (this.recent.push([]) > RECENT_TICKS) this.recent.shift();
   }
@@ -192,8 +201,8 @@ export class CatchUp {
 
   private advance(cycle: Cycle, peer: Peer): void {
     const { name, boot } = peer;
-    // Coordinators pass over a full node, although gossip calls it alive.
-    if (!this.store.hasRoomFor('values'))
+    // A node that is full, or was off the bus for a moment, misses writes although gossip calls it alive.
+    if (this.hasLostFrames || !this.store.hasRoomFor('values'))
       cycle.effects.push(
         send({ role: 'storage', name, boot }, { kind: 'pushGrant', limit: 0, hasDropped: true }),
       );
