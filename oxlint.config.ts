@@ -50,11 +50,16 @@ const NO_SQLITE: Forbidden = {
   message: 'SQLite stays in storage/src/sqlite. Use the interfaces in storage/src/engines.',
 };
 
+const NO_ROCKSDB: Forbidden = {
+  regex: '^@harperfast/|/rocksdb/',
+  message: 'RocksDB stays in storage/src/rocksdb. Use the interfaces in storage/src/engines.',
+};
+
 function forbidImports(...patterns: Forbidden[]): DummyRuleMap {
-  return allowSqliteAndForbid(NO_SQLITE, ...patterns);
+  return allowEnginesAndForbid(NO_SQLITE, NO_ROCKSDB, ...patterns);
 }
 
-function allowSqliteAndForbid(...patterns: Forbidden[]): DummyRuleMap {
+function allowEnginesAndForbid(...patterns: Forbidden[]): DummyRuleMap {
   return { 'no-restricted-imports': ['error', { patterns }] };
 }
 
@@ -209,13 +214,23 @@ export default defineConfig({
     {
       files: [
         'storage/src/sqlite/**/*.ts',
-        'storage/src/engines/default-engine.ts',
         // Node has no file lock but SQLite's.
         'storage/src/engines/durable/store-lock.ts',
       ],
-      rules: allowSqliteAndForbid(NO_POD, ...ladder('storage')),
+      rules: allowEnginesAndForbid(NO_ROCKSDB, NO_POD, ...ladder('storage')),
     },
-    { files: ['simulator/src/world/disks/*.ts'], rules: allowSqliteAndForbid(...ladder('simulator')) },
+    {
+      files: ['storage/src/rocksdb/**/*.ts'],
+      rules: allowEnginesAndForbid(NO_SQLITE, NO_POD, ...ladder('storage')),
+    },
+    {
+      files: ['storage/src/engines/data-directory.ts'],
+      rules: allowEnginesAndForbid(NO_POD, ...ladder('storage')),
+    },
+    {
+      files: ['simulator/src/world/disks/*.ts'],
+      rules: allowEnginesAndForbid(NO_ROCKSDB, ...ladder('simulator')),
+    },
     {
       files: ['coordinator/src/http/**/*.ts'],
       rules: forbidImports(NO_POD, NO_SERVER, NO_NODE, ...ladder('coordinator')),

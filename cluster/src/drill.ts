@@ -6,7 +6,7 @@ import { degradedGuarantee } from '@circlet/shared/protocol/operator-node/backup
 import { areTorn } from '@circlet/storage/backup/catalog.ts';
 import { findNamedBackup } from '@circlet/storage/backup/find-backup.ts';
 import { restoreBackup } from '@circlet/storage/backup/restore-backup.ts';
-import { DEFAULT_ENGINE } from '@circlet/storage/engines/default-engine.ts';
+import { DEFAULT_ENGINE } from '@circlet/storage/engines/data-directory.ts';
 import { fetchJson } from './actual-shape.ts';
 import { secretsIn } from './embedded.ts';
 

@@ -10,7 +10,7 @@ import { loadModules } from '@circlet/coordinator/service/buckets/modules.ts';
 import type { App } from '@circlet/coordinator/http/mount.ts';
 import { CoordinatorPod } from '@circlet/coordinator/pod.ts';
 import { type ApiOptions, serveAdmin, serveApi } from '@circlet/coordinator/serve.ts';
-import { DEFAULT_ENGINE } from '@circlet/storage/engines/default-engine.ts';
+import { DEFAULT_ENGINE } from '@circlet/storage/engines/data-directory.ts';
 import type { OpenEngine } from '@circlet/storage/engines/engine.ts';
 import { memoryEngine } from '@circlet/storage/engines/memory.ts';
 import { isHealthy } from '@circlet/otel/health-server.ts';

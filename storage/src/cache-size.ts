@@ -6,7 +6,7 @@ const UNLIMITED_KIB = 64 * MIB;
 const LEAST_KIB = 8 * MIB;
 /** What a node needs besides its cache, under overload. */
 const REST_KIB = 384 * MIB;
-/** SQLite keeps a header beside each page, and the allocator adds its own. */
+/** An engine keeps a header beside each page, and the allocator adds its own. */
 const OVERHEAD = 1.1;
 
 /** Returns the memory limit of this process's container in KiB, or undefined if it has none. */
@@ -16,16 +16,17 @@ export function memoryLimitKiB(): number | undefined {
 }
 
 /**
- * Returns the size of SQLite's cache. `settingKiB` is 0 unless the operator has chosen one. Replicas fill their caches
+ * Returns the size of the engine's cache. `settingKiB` is 0 unless the operator has chosen one. Replicas fill their caches
  * alike, so one that cannot fit would get all of them killed together.
  */
 export function cacheKiBFor(
   settingKiB: number,
   limitKiB: number | undefined,
   log: (entry: LogEvent) => void,
+  buffersKiB = 0,
 ): number {
   if (limitKiB === undefined) return settingKiB || UNLIMITED_KIB;
-  const spareKiB = limitKiB - REST_KIB;
+  const spareKiB = limitKiB - REST_KIB - buffersKiB;
   // By default half is left to the kernel's cache, through which every read and write passes.
   const cacheKiB = Math.max(LEAST_KIB, Math.floor(spareKiB / (settingKiB === 0 ? 2 : OVERHEAD)));
   if (spareKiB < LEAST_KIB)

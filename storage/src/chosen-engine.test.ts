@@ -6,13 +6,13 @@ import { storageOptions } from './options.ts';
 
 async function choose(flags: string, env = {}) {
   const args = `--name a --secrets-file s ${flags}`.trim().split(' ');
-  const open = await chosenEngine(readOptions(storageOptions, args, env));
+  const { open } = await chosenEngine(readOptions(storageOptions, args, env));
   return () => open(() => undefined);
 }
 
 it.each([
   ['', {}, '--data-dir or CIRCLET_DATA_DIR is needed'],
-  ['', { CIRCLET_ENGINE: 'rocksdb' }, 'CIRCLET_ENGINE: expected sqlite or memory, not "rocksdb"'],
+  ['', { CIRCLET_ENGINE: 'lmdb' }, 'CIRCLET_ENGINE: expected sqlite, rocksdb or memory, not "lmdb"'],
 ])('a storage node started with "%s" and %j is refused: %s', async (flags, env, message) => {
   await expect(choose(flags, env)).rejects.toThrow(message);
 });

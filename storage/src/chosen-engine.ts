@@ -1,21 +1,39 @@
+import { ignoredLogEvent } from '@circlet/shared/config/ignored-settings.ts';
 import { OptionError, type OptionValues } from '@circlet/shared/config/options.ts';
 import { cacheKiBFor, memoryLimitKiB } from './cache-size.ts';
-import { DEFAULT_ENGINE } from './engines/default-engine.ts';
+import { claimDataDirectory, engineFor } from './engines/data-directory.ts';
+import type { StoreFiles } from './engines/durable/durable-engine.ts';
 import type { OpenEngine } from './engines/engine.ts';
 import { memoryEngine } from './engines/memory.ts';
 import { DATA_DIR_HELP, type storageOptions } from './options.ts';
 
+export interface ChosenEngine {
+  readonly open: OpenEngine;
+  /** Undefined for the memory engine. */
+  readonly files: StoreFiles | undefined;
+}
+
 /**
- * Returns the engine that the options select, loading its library only if needed. Throws
- * {@link OptionError} if the engine lacks an option.
+ * Returns the engine of the data directory's store, or else the one that the options select. Loads its library only if
+ * needed. Throws {@link OptionError} if the engine lacks an option.
  */
 export async function chosenEngine({
   engine,
   dataDir,
   cacheKib,
-}: OptionValues<typeof storageOptions>): Promise<OpenEngine> {
-  if (engine === 'memory') return memoryEngine();
+}: OptionValues<typeof storageOptions>): Promise<ChosenEngine> {
+  if (engine === 'memory') return { open: memoryEngine(), files: undefined };
   if (dataDir === '') throw new OptionError(`--data-dir or CIRCLET_DATA_DIR is needed: ${DATA_DIR_HELP}`);
-  const durable = await DEFAULT_ENGINE.load();
-  return (log) => durable.forNode({ dataDir, cacheKiB: cacheKiBFor(cacheKib, memoryLimitKiB(), log) })(log);
+  const durable = engineFor(dataDir, engine);
+  const loaded = await durable.load();
+  const open: OpenEngine = (log) => {
+    if (durable.name !== engine) {
+      const why = `${dataDir} keeps its ${durable.name} store. To change to ${engine}, refill the node (docs/operations/engines.md)`;
+      log(ignoredLogEvent({ setting: '--engine', why }));
+    }
+    claimDataDirectory(durable, dataDir);
+    const cacheKiB = cacheKiBFor(cacheKib, memoryLimitKiB(), log, durable.buffersKiB);
+    return loaded.forNode({ dataDir, cacheKiB })(log);
+  };
+  return { open, files: durable.files };
 }

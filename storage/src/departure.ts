@@ -1,5 +1,6 @@
 import { existsSync, readdirSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
+import { removePlaceholder } from './engines/data-directory.ts';
 import type { StoreFiles } from './engines/durable/durable-engine.ts';
 import { syncDirectory } from './sync-directory.ts';
 
@@ -18,5 +19,7 @@ export function depart(files: StoreFiles, dataDir: string): void {
   // disk may be full.
   writeFileSync(join(dataDir, DEPARTED_FILE), '', { flush: true });
   syncDirectory(dataDir);
-  for (const name of readdirSync(dataDir)) if (name.startsWith(files.name)) rmSync(join(dataDir, name));
+  for (const name of readdirSync(dataDir))
+    if (name.startsWith(files.name)) rmSync(join(dataDir, name), { recursive: files.isDirectory === true });
+  removePlaceholder(dataDir);
 }

@@ -24,7 +24,6 @@ import { chosenEngine } from './chosen-engine.ts';
 import { hexOfGeneration } from './core/backup/backups.ts';
 import { depart, DEPARTED_FILE, hasDeparted } from './departure.ts';
 import { downgrade, DOWNGRADE_HELP } from './downgrade-command.ts';
-import { DEFAULT_ENGINE } from './engines/default-engine.ts';
 import { StoreUnusable } from './engines/errors.ts';
 import { tuneHeap } from './heap.ts';
 import { ignoredAtStart, topologyWarnings } from './ignored-settings.ts';
@@ -62,9 +61,8 @@ async function main(): Promise<void> {
   };
   process.on('SIGUSR2', () => drain());
   const options = readOptions(storageOptions, process.argv.slice(2), process.env);
-  const engine = await chosenEngine(options);
-  const hasDisk = options.engine !== 'memory';
-  const { files } = DEFAULT_ENGINE;
+  const { open: engine, files } = await chosenEngine(options);
+  const hasDisk = files !== undefined;
   if (options.backupDir !== '' && options.backupUrl !== '')
     throw new OptionError('--backup-dir and --backup-url exclude each other: give one');
   const location = hasDisk ? options.backupDir || options.backupUrl : '';

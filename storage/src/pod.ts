@@ -130,6 +130,7 @@ export class StoragePod {
     const volume = disk && {
       iops: options.diskIops ?? Number.POSITIVE_INFINITY,
       reads: () => disk.reads(),
+      isStalled: () => disk.isStalled?.() === true,
       writes: () => disk.checkpointWrites + this.commitOperations,
     };
     const build = (boot: string) => {

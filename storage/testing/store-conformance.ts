@@ -15,8 +15,8 @@ import {
 export interface Engine {
   /** Creates an empty store. */
   readonly create: () => Store;
-  /** Corrupts a stored entry. */
-  readonly damage: (store: Store, table: Table, at: Locator) => void;
+  /** Corrupts a stored entry. Absent for an engine in which any damage makes the whole store unusable. */
+  readonly damage?: (store: Store, table: Table, at: Locator) => void;
   /** Closes the store and reopens its files; absent for an engine that keeps nothing across a restart. */
   readonly reopen?: (store: Store) => Store;
 }
@@ -67,6 +67,7 @@ const BIG = new Uint8Array(1024 * 1024).map((_, i) => (i * 7) % 251);
 
 export function conforms(engine: Engine): void {
   let open: Store[] = [];
+  const { damage } = engine;
   const create = (): Store => {
     const store = engine.create();
     open.push(store);
@@ -205,23 +206,6 @@ export function conforms(engine: Engine): void {
       expect(read(100, 100, 0)).toEqual([0, true]);
     });
 
-    it('a corrupt entry counts towards the entry limit of a scan, but not towards its byte limit', () => {
-      const store = create();
-      for (const i of [1, 2, 3]) put(store, table, at(i), 'value');
-      engine.damage(store, table, at(1));
-      const limits = [
-        { entries: 3, bytes: 5 },
-        { entries: 1, bytes: 5 },
-        { entries: 4, bytes: 11 },
-      ];
-      const parts = limits.map((each) => store.scanWithin(table, undefined, each));
-      expect(parts.map(({ entries, isAll }) => [entries.map(({ kind }) => kind), isAll])).toEqual([
-        [['corrupt', 'found'], false],
-        [['corrupt'], false],
-        [['corrupt', 'found', 'found'], true],
-      ]);
-    });
-
     it('a scan that stopped at a limit does not block writes in the same transaction', () => {
       const store = create();
       for (let i = 0; i < 9; i++) put(store, table, at(i), `v${i}`);
@@ -263,6 +247,17 @@ export function conforms(engine: Engine): void {
       }
     });
 
+    it('a value that shrinks and grows leaves nothing of its earlier sizes', () => {
+      const store = create();
+      put(store, table, at(1, 'ab'), 'beside it');
+      for (const size of [5_000, 2_040, 2_041, 0, 4_080, 70_000, 10]) {
+        const value = 'abcdefg'.repeat(size).slice(0, size);
+        put(store, table, at(1, 'a'), value);
+        expect(got(store, table, at(1, 'a'))).toBe(value);
+        expect(everything(store, table, 1)).toEqual([`1 a=${value}`, '1 ab=beside it']);
+      }
+    });
+
     it('a stored entry does not change when the caller overwrites its buffer', () => {
       const store = create();
       const key = bytes('key');
@@ -273,10 +268,29 @@ export function conforms(engine: Engine): void {
       expect(everything(store, table, 10)).toEqual(['1 key=value']);
     });
 
+    if (damage === undefined) return;
+
+    it('a corrupt entry counts towards the entry limit of a scan, but not towards its byte limit', () => {
+      const store = create();
+      for (const i of [1, 2, 3]) put(store, table, at(i), 'value');
+      damage(store, table, at(1));
+      const limits = [
+        { entries: 3, bytes: 5 },
+        { entries: 1, bytes: 5 },
+        { entries: 4, bytes: 11 },
+      ];
+      const parts = limits.map((each) => store.scanWithin(table, undefined, each));
+      expect(parts.map(({ entries, isAll }) => [entries.map(({ kind }) => kind), isAll])).toEqual([
+        [['corrupt', 'found'], false],
+        [['corrupt'], false],
+        [['corrupt', 'found', 'found'], true],
+      ]);
+    });
+
     it('a get and a scan report a corrupt entry as corrupt, never as absent', () => {
       const store = create();
       for (const i of [1, 2, 3]) put(store, table, at(i), `v${i}`);
-      engine.damage(store, table, at(2));
+      damage(store, table, at(2));
       expect(got(store, table, at(2))).toBe('corrupt');
       expect([1, 3].map((i) => got(store, table, at(i)))).toEqual(['v1', 'v3']);
       const kinds = store.scan(table, undefined, 10).map((entry) => `${entry.at.prefix} ${entry.kind}`);
@@ -290,7 +304,7 @@ export function conforms(engine: Engine): void {
       const store = create();
       for (const i of [1, 2]) {
         put(store, table, at(i), 'lost');
-        engine.damage(store, table, at(i));
+        damage(store, table, at(i));
       }
       put(store, table, at(1), 'new');
       expect(got(store, table, at(1))).toBe('new');

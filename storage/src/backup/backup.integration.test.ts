@@ -592,7 +592,7 @@ describe('cluster backups', () => {
       const each = open(join(base, name));
       prepare(each);
       each.close();
-      await removeBlankStore(SQLITE, join(base, name));
+      await removeBlankStore(join(base, name));
       return !existsSync(join(base, name, STORE_FILE));
     };
     const withMeta = (name: string) => (each: SqliteStore) => {

@@ -14,6 +14,7 @@ import {
 } from '../core/backup/restored-store.ts';
 import { isEmpty } from '../core/reconfiguration/join-announcer.ts';
 import type { Locator, Store } from '../core/store/store.ts';
+import { claimDataDirectory, engineFor, hasStore } from '../engines/data-directory.ts';
 import { ballastPathOf } from '../engines/durable/ballast.ts';
 import type { DurableEngine, StoreFiles } from '../engines/durable/durable-engine.ts';
 import { MetaMirror, mirrorPathOf } from '../engines/durable/meta-mirror.ts';
@@ -69,7 +70,9 @@ export async function restoreBackup(engine: DurableEngine, options: RestoreOptio
 async function restoreLocked(engine: DurableEngine, options: RestoreOptions): Promise<number> {
   const { parts, dataDir } = options;
   const path = join(dataDir, engine.files.name);
-  const found = [path, ...engine.files.logs.map((logOf) => logOf(path))].find((each) => existsSync(each));
+  const found = hasStore(dataDir)
+    ? path
+    : engine.files.logs.map((logOf) => logOf(path)).find((each) => existsSync(each));
   if (found !== undefined)
     throw new BackupUnusable(`a store already exists (${found}): restore to an empty data directory`);
   const unfinished = `${path}.restoring`;
@@ -92,6 +95,7 @@ async function restoreLocked(engine: DurableEngine, options: RestoreOptions): Pr
   }
   // Side files of an earlier store do not apply to this one.
   removeStore(engine.files, path);
+  claimDataDirectory(engine, dataDir);
   renameSync(unfinished, path);
   remove();
   syncDirectory(dataDir);
@@ -147,10 +151,11 @@ export async function filledStore(engine: DurableEngine, path: string, options: 
 }
 
 /** Deletes a store that has no data and has never seen a cluster, as a node leaves it that waited for one. */
-export async function removeBlankStore(engine: DurableEngine, dataDir: string): Promise<void> {
+export async function removeBlankStore(dataDir: string): Promise<void> {
+  const engine = engineFor(dataDir);
   const path = join(dataDir, engine.files.name);
   // The mirror saves opening the store of a member, which is its node's business.
-  if (!existsSync(path) || 'topology' in new MetaMirror(mirrorPathOf(path)).all) return;
+  if (!hasStore(dataDir) || 'topology' in new MetaMirror(mirrorPathOf(path)).all) return;
   const store = (await engine.load()).openStore({ path, cacheKiB: 1024 });
   const isBlank =
     isEmpty(store) && ['topology', 'signature', 'origin'].every((name) => !store.readMeta(name));
@@ -158,7 +163,7 @@ export async function removeBlankStore(engine: DurableEngine, dataDir: string): 
   if (isBlank) removeStore(engine.files, path);
 }
 
-function removeStore({ logs, strayFiles, sideFiles }: StoreFiles, path: string): void {
+function removeStore({ isDirectory, logs, strayFiles, sideFiles }: StoreFiles, path: string): void {
   for (const pathOf of [
     ...logs,
     ...strayFiles,
@@ -168,7 +173,7 @@ function removeStore({ logs, strayFiles, sideFiles }: StoreFiles, path: string):
     ballastPathOf,
   ])
     rmSync(pathOf(path), { force: true });
-  rmSync(path, { force: true });
+  rmSync(path, { force: true, recursive: isDirectory === true });
 }
 
 function noSpaceError({ dataDir, parts }: RestoreOptions): BackupUnusable {

@@ -1,4 +1,3 @@
-import { existsSync } from 'node:fs';
 import { join } from 'node:path';
 import { identityOf } from '@circlet/shared/adapters/identity.ts';
 import { readSecrets } from '@circlet/shared/adapters/secrets.ts';
@@ -15,7 +14,7 @@ import { rangeOf } from '@circlet/shared/merkle/range.ts';
 import { planPlacement } from '@circlet/shared/placement/planner.ts';
 import type { Locator } from '../core/store/store.ts';
 import { hasDeparted } from '../departure.ts';
-import { DEFAULT_ENGINE } from '../engines/default-engine.ts';
+import { engineFor, hasStore } from '../engines/data-directory.ts';
 import { restoreOnlyOptions, restoreOptions, storageOptions } from '../options.ts';
 import { clusterMarkOf } from './manifest.ts';
 import { parseClusterBackupPath } from './names.ts';
@@ -61,10 +60,9 @@ export async function restore(args: readonly string[]): Promise<void> {
   const founders = foundersOf(options);
   const isOfCluster = more.length > 0 || parseClusterBackupPath(first) !== undefined;
   // Imported lazily because the lock loads a library that the memory engine does not need.
-  if (isOfCluster) await (await import('./restore-backup.ts')).removeBlankStore(DEFAULT_ENGINE, dataDir);
+  if (isOfCluster) await (await import('./restore-backup.ts')).removeBlankStore(dataDir);
   // A node that has its store must start even while the backups cannot be reached.
-  const store = join(dataDir, DEFAULT_ENGINE.files.name);
-  if (ifAny && existsSync(store)) return skip(`${store} exists`);
+  if (ifAny && hasStore(dataDir)) return skip(`${join(dataDir, engineFor(dataDir).files.name)} exists`);
   if (ifAny && hasDeparted(dataDir)) return skip(`${name} has left the cluster`);
   if (ifAny && isOfCluster && founders.length > 0 && !founders.includes(name))
     return skip(`${name} is not among the --initial-members, and joins the cluster instead`);
@@ -149,10 +147,17 @@ const foundsOtherReplicas = (before: number, { replicas }: Options): string =>
 
 async function fill(
   parts: readonly NodeBackup[],
-  { secretsFile, dataDir, replicas, mergeForeign }: Options,
+  { secretsFile, dataDir, engine, replicas, mergeForeign }: Options,
   how: Pick<FillOptions, 'includes' | 'isOnlyToRejoin'>,
 ): Promise<number> {
   const { clusterKey } = readSecrets(secretsFile);
   const { restoreBackup } = await import('./restore-backup.ts');
-  return await restoreBackup(DEFAULT_ENGINE, { parts, dataDir, clusterKey, replicas, mergeForeign, ...how });
+  return await restoreBackup(engineFor(dataDir, engine), {
+    parts,
+    dataDir,
+    clusterKey,
+    replicas,
+    mergeForeign,
+    ...how,
+  });
 }

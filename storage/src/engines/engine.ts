@@ -1,5 +1,6 @@
 import type { LogEvent } from '@circlet/shared/host/machine.ts';
 import type { Prefetch } from '@circlet/shared/host/ports.ts';
+import type { Volume } from '../core/background/budget.ts';
 import type { Store, UnsyncedCommit } from '../core/store/store.ts';
 import type { HostSlices } from './host-slices.ts';
 
@@ -13,7 +14,7 @@ export interface Engine {
   readonly store: Store;
   readonly prefetch?: Prefetch;
   /** The disk operations so far, if the engine has a disk. */
-  readonly disk?: { reads(): number; readonly checkpointWrites: number };
+  readonly disk?: Pick<Volume, 'reads' | 'isStalled'> & { readonly checkpointWrites: number };
   /** Whether the open transaction has written anything. */
   readonly isWriting: boolean;
   /** Whether commits sync in the background, because that takes long. */

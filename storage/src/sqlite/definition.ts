@@ -3,7 +3,9 @@ import { asStoreError, isCorruption, isDiskFull } from './errors.ts';
 import { SQLITE_FILES } from './store-file.ts';
 
 export const SQLITE: DurableEngine = {
+  name: 'sqlite',
   files: SQLITE_FILES,
+  buffersKiB: 0,
   isCorruption,
   isDiskFull: (error, path) => isDiskFull(asStoreError(error, path)),
   isLibraryError: (error) => 'errcode' in error,

@@ -3,11 +3,13 @@ import type { LogEvent } from '@circlet/shared/host/machine.ts';
 import { PAGES_PER_WRITE } from '../core/background/budget.ts';
 import type { HostJobName } from '../core/background/job.ts';
 import type { UnsyncedCommit } from '../core/store/store.ts';
-import { DiskGuard, FULL_RETRY_MS } from '../engines/durable/disk-guard.ts';
+import { DiskGuard } from '../engines/durable/disk-guard.ts';
 import type { EngineOptions } from '../engines/durable/durable-engine.ts';
 import { OpenFiles } from '../engines/durable/open-files.ts';
 import { openOrQuarantine, markIfCorrupt } from '../engines/durable/quarantine.ts';
 import { Reserve } from '../engines/durable/reserve.ts';
+import { RowPrefetch } from '../engines/durable/row-prefetch.ts';
+import { pagesRead } from '../engines/durable/slow-reads.ts';
 import type { Engine, OpenEngine } from '../engines/engine.ts';
 import type { HostSlices } from '../engines/host-slices.ts';
 import { isCorruption, isDiskFull, isFatalStoreError, quotaAsFull } from './errors.ts';
@@ -15,7 +17,6 @@ import { TIGHT_SLICE_PAGES } from './file-size.ts';
 import { walPathOf } from './integrity/wal-watermark.ts';
 import { PageFile } from './prefetch/page-file.ts';
 import { RowPages } from './prefetch/row-pages.ts';
-import { RowPrefetch } from './prefetch/row-prefetch.ts';
 import { PAGE_BYTES, SqliteStore } from './sqlite-store.ts';
 import { SQLITE_FILES, STORE_FILE } from './store-file.ts';
 import { spaceOf } from './store-space.ts';
@@ -41,17 +42,12 @@ class SqliteEngine implements Engine {
   readonly name = 'sqlite';
   readonly store: SqliteStore;
   readonly prefetch: RowPrefetch;
-  /** The system counts what the process reads past the page cache, in blocks of 512 bytes. */
-  readonly disk = {
-    reads: (): number => (process.resourceUsage().fsRead * 512) / PAGE_BYTES,
-    checkpointWrites: 0,
-  };
+  readonly disk = { reads: pagesRead, checkpointWrites: 0 };
   private readonly pageFile: PageFile;
   private readonly reserve: Reserve;
   private readonly files: OpenFiles;
   private readonly guard: DiskGuard;
   private readonly path: string;
-  private intervals: readonly NodeJS.Timeout[] = [];
 
   constructor({ dataDir, cacheKiB }: EngineOptions, log: (entry: LogEvent) => void) {
     const path = join(dataDir, STORE_FILE);
@@ -122,14 +118,6 @@ class SqliteEngine implements Engine {
   }
 
   startMaintenance(slices: HostSlices, fatal: (error: unknown) => void): void {
-    const every = (ms: number, task: () => void) =>
-      setInterval(() => {
-        try {
-          task();
-        } catch (error) {
-          fatal(error);
-        }
-      }, ms).unref();
     const { store } = this;
     const run = async (
       name: HostJobName,
@@ -148,36 +136,31 @@ class SqliteEngine implements Engine {
       }
     };
     let seconds = 0;
-    this.intervals = [
-      every(FULL_RETRY_MS, () => this.guard.probeSpace()),
-      every(1_000, () => {
-        this.guard.checkFiles();
-        this.guard.measureRoom();
-        seconds++;
-        if (seconds % TIDY_EVERY_SECONDS === 0) store.tidyNames(true, 1);
-        run(
-          'key_index',
-          UPKEEP_PER_SECOND,
-          () => store.isTidying,
-          (names) => store.tidyNames(false, names),
-        ).catch(fatal);
-        run(
-          'vacuum',
-          UPKEEP_PER_SECOND,
-          // Whatever has filled the volume could take the pages that a full store needs.
-          () => store.hasRoomFor('values') && store.canShrink,
-          (pages) => store.shrink(pages),
-          store.size.isSpaceNeeded ? TIGHT_SLICE_PAGES : UPKEEP_PER_SECOND,
-        ).catch(fatal);
-        run(
-          'vacuum',
-          REPACKS_PER_SECOND,
-          () => this.reserve.isNearlyFull && store.canRepack,
-          () => store.repack(),
-          1,
-        ).catch(fatal);
-      }),
-    ];
+    this.guard.start(fatal, () => {
+      seconds++;
+      if (seconds % TIDY_EVERY_SECONDS === 0) store.tidyNames(true, 1);
+      run(
+        'key_index',
+        UPKEEP_PER_SECOND,
+        () => store.isTidying,
+        (names) => store.tidyNames(false, names),
+      ).catch(fatal);
+      run(
+        'vacuum',
+        UPKEEP_PER_SECOND,
+        // Whatever has filled the volume could take the pages that a full store needs.
+        () => store.hasRoomFor('values') && store.canShrink,
+        (pages) => store.shrink(pages),
+        store.size.isSpaceNeeded ? TIGHT_SLICE_PAGES : UPKEEP_PER_SECOND,
+      ).catch(fatal);
+      run(
+        'vacuum',
+        REPACKS_PER_SECOND,
+        () => this.reserve.isNearlyFull && store.canRepack,
+        () => store.repack(),
+        1,
+      ).catch(fatal);
+    });
     run(
       'row_count',
       Number.POSITIVE_INFINITY,
@@ -188,8 +171,7 @@ class SqliteEngine implements Engine {
 
   /** Closing the store checkpoints its WAL. */
   close(): void {
-    for (const timer of this.intervals) clearInterval(timer);
-    this.guard.isStopped = true;
+    this.guard.stop();
     try {
       // A WAL that stays behind would be replayed over a copy of the store.
       this.store.close(this.files.findMissing() !== undefined);

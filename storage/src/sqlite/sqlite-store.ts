@@ -14,6 +14,7 @@ import {
   type Store,
   type Table,
 } from '../core/store/store.ts';
+import { SlowReads } from '../engines/durable/slow-reads.ts';
 import { StoreLock } from '../engines/durable/store-lock.ts';
 import { type Chain, decodeChain, encodeChain, withEntry, withoutKey } from './chain.ts';
 import { ChainTable } from './chain-table.ts';
@@ -25,7 +26,6 @@ import { WalWatermark } from './integrity/wal-watermark.ts';
 import { dropJournal, rowsInJournal } from './format-6.ts';
 import { IntentTable } from './intent-table.ts';
 import { KeyIndex, type RunSizes } from './key-index.ts';
-import { SlowReads } from './prefetch/slow-reads.ts';
 import { loadCount, saveCount } from './saved-count.ts';
 import { SQLITE_FILES } from './store-file.ts';
 import { formatOf, FORMATS, isNewStore, markFormat, markStore } from './store-format.ts';

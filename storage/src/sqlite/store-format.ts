@@ -14,9 +14,11 @@ export const FORMATS = {
   /** With the table `name_runs` (`key-index.ts`). A release that would overlook its keys refuses this number. There is no format 7, which one flipped bit would turn into 5. */
   withNameRuns: 8,
 } as const;
+/** The number in `placeholder.ts`, which no release can open. */
+export const OTHER_ENGINE_FORMAT = 100;
 const FORMATS_MAX = 1_000;
 /** "CRCL": identifies the database as a Circlet store. */
-const APPLICATION_ID = 0x4352434c;
+export const APPLICATION_ID = 0x4352434c;
 
 /**
  * Returns whether the file is new, and throws if it is corrupt or foreign. Call it before any write: the file

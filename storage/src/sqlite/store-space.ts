@@ -3,13 +3,15 @@ import type { StoreSpace } from '../engines/durable/reserve.ts';
 import { walPathOf } from './integrity/wal-watermark.ts';
 import type { SqliteStore } from './sqlite-store.ts';
 
-export function spaceOf({ size, commits }: SqliteStore, path: string): StoreSpace {
+export function spaceOf(store: SqliteStore, path: string): StoreSpace {
+  const { size, commits } = store;
+  const walBytes = () => sizeOf(walPathOf(path));
   return {
-    fileBytes: () => sizeOf(path),
-    checkpointedBytes: () => size.fileBytes,
-    walBytes: () => sizeOf(walPathOf(path)),
-    checkpoint: () => commits.checkpoint(),
-    emptyWal: () => commits.emptyWal(),
+    ownBytes: () => sizeOf(path) + walBytes(),
+    growthBytes: () => size.fileBytes - sizeOf(path),
+    reusableBytes: () => size.fileBytes - store.bytes(),
+    compactionBytes: () => 0,
+    wal: { bytes: walBytes, checkpoint: () => commits.checkpoint(), empty: () => commits.emptyWal() },
     setSpaceNeeded: (isNeeded) => {
       size.isSpaceNeeded = isNeeded;
     },

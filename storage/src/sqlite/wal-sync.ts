@@ -1,4 +1,5 @@
 import { closeSync, fdatasync, fdatasyncSync, openSync } from 'node:fs';
+import { SyncTimes } from '../engines/durable/sync-times.ts';
 import { asFailedSync } from './errors.ts';
 
 /**
@@ -12,7 +13,7 @@ export class WalSync {
   private readonly backgroundFile: number;
   private isInBackground = false;
   private isClosed = false;
-  private slowInARow = 0;
+  private readonly times = new SyncTimes();
 
   /** SQLite must have opened the WAL. By the first sync, its path could lead elsewhere. */
   constructor(path: string) {
@@ -22,7 +23,7 @@ export class WalSync {
 
   /** Whether a sync takes long enough to be worth handing to another thread. */
   get isSlow(): boolean {
-    return this.slowInARow >= SLOW_IN_A_ROW;
+    return this.times.areSlow;
   }
 
   blocking(): void {
@@ -32,7 +33,7 @@ export class WalSync {
     } catch (error) {
       throw asFailedSync(error);
     }
-    this.recordDuration(beganMs);
+    this.times.record(beganMs);
   }
 
   /** Runs one sync at a time. `done` is not called after `close`. */
@@ -41,7 +42,7 @@ export class WalSync {
     this.isInBackground = true;
     fdatasync(this.backgroundFile, (error) => {
       this.isInBackground = false;
-      this.recordDuration(beganMs);
+      this.times.record(beganMs);
       if (this.isClosed) closeSync(this.backgroundFile);
       else done(error === null ? undefined : asFailedSync(error));
     });
@@ -52,13 +53,4 @@ export class WalSync {
     closeSync(this.blockingFile);
     if (!this.isInBackground) closeSync(this.backgroundFile);
   }
-
-  private recordDuration(beganMs: number): void {
-    this.slowInARow = performance.now() - beganMs > SLOW_MS ? this.slowInARow + 1 : 0;
-  }
 }
-
-/** Below this, the hand-off to another thread costs writes more than it saves reads. */
-const SLOW_MS = 1;
-/** A fast disk has slow syncs too, when the process waits for a CPU, but rarely this many in a row. */
-const SLOW_IN_A_ROW = 8;

@@ -32,7 +32,7 @@ import { filledStore } from '@circlet/storage/backup/restore-backup.ts';
 import { locate } from '@circlet/storage/core/hints/hint-ledger.ts';
 import { decodeRow, stateOf } from '@circlet/storage/core/store/row.ts';
 import type { Locator, Store } from '@circlet/storage/core/store/store.ts';
-import { DEFAULT_ENGINE } from '@circlet/storage/engines/default-engine.ts';
+import { DEFAULT_ENGINE } from '@circlet/storage/engines/data-directory.ts';
 import { isOutOfSpace } from '@circlet/storage/engines/durable/disk-space.ts';
 import { EXIT } from '../../output/exit-codes.ts';
 import { Failure, fileFailure } from '../../output/failure.ts';

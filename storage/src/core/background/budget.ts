@@ -22,6 +22,8 @@ export const BUDGET = {
   owedRowsMin: 16,
   /** A slice that met a frozen process or disk must not stop all jobs for several times as long. */
   pauseMsMax: 500,
+  /** How often a writing job looks whether the engine's write stall has ended. */
+  stallPollMs: 50,
 } as const;
 
 /** The volume under a store. Its counters include what requests cause. */
@@ -29,6 +31,8 @@ export interface Volume {
   readonly iops: number;
   reads(): number;
   writes(): number;
+  /** Whether the engine must catch up with its own work, before a write can go on without blocking the thread. */
+  isStalled?(): boolean;
 }
 
 /** The end of a pause if the volume has room, and if it has none. */

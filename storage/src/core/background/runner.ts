@@ -173,7 +173,8 @@ export class Runner {
   }
 
   private waitMs(name: JobName, nowMs: number): number {
-    const { limit } = this.jobs[name];
+    const { limit, isWriting } = this.jobs[name];
+    if (isWriting && this.volume?.isStalled?.() === true) return BUDGET.stallPollMs;
     return limit === undefined ? 0 : timerMs(this.allowedAtMs[limit] - nowMs);
   }
 

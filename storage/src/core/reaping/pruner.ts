@@ -116,6 +116,7 @@ export class Pruner {
     if (isAll) {
       this.isDone = true;
       markPassComplete(this.store, this.ring?.lastReapEpoch ?? 0);
+      this.store.purge?.();
     }
     return { rows: entries.length, bytes: valueBytes(entries) };
   }

@@ -49,6 +49,8 @@ export interface Store {
   readonly countedShare?: number;
   /** Returns the bytes that the contents take on disk. The file may be larger. */
   bytes(): number;
+  /** Asks an engine that keeps deleted entries in its files to remove them soon. Call it beside a write. */
+  purge?(): void;
 
   /** Reads a metadata record. Throws if it is corrupt, because nothing else in the store can replace it. */
   readMeta(name: string): Uint8Array | undefined;

@@ -10,7 +10,7 @@ export interface DiskGuardOptions {
   readonly dataDir: string;
   readonly store: ReservedStore;
   readonly reserve: Reserve;
-  readonly files: OpenFiles;
+  readonly files: Pick<OpenFiles, 'findMissing'>;
   /** Called when the files have gone. Returns a path from which an operator can still copy the whole store, if any. */
   readonly prepareCopy: () => string | undefined;
   readonly log: (entry: LogEvent) => void;
@@ -26,7 +26,7 @@ export interface Commits {
 }
 
 /** How often an engine tries to write again after a write has found no space, and how much. */
-export const FULL_RETRY_MS = 5_000;
+const FULL_RETRY_MS = 5_000;
 const RETRY_BYTES = 128 * 1024;
 const UNKNOWN_SPACE: VolumeSpace = {
   totalBytes: Number.POSITIVE_INFINITY,
@@ -43,9 +43,10 @@ export class DiskGuard {
   private readonly dataDir: string;
   private readonly store: ReservedStore;
   private readonly reserve: Reserve;
-  private readonly files: OpenFiles;
+  private readonly files: DiskGuardOptions['files'];
   private readonly prepareCopy: () => string | undefined;
   private readonly log: (entry: LogEvent) => void;
+  private intervals: readonly NodeJS.Timeout[] = [];
 
   constructor({ dataDir, store, reserve, files, prepareCopy, log }: DiskGuardOptions) {
     this.dataDir = dataDir;
@@ -54,6 +55,31 @@ export class DiskGuard {
     this.files = files;
     this.prepareCopy = prepareCopy;
     this.log = log;
+  }
+
+  /** Checks the files and the room every second until `stop`, and then calls `eachSecond`. */
+  start(fatal: (error: unknown) => void, eachSecond: () => void): void {
+    const every = (ms: number, task: () => void) =>
+      setInterval(() => {
+        try {
+          task();
+        } catch (error) {
+          fatal(error);
+        }
+      }, ms).unref();
+    this.intervals = [
+      every(FULL_RETRY_MS, () => this.probeSpace()),
+      every(1_000, () => {
+        this.checkFiles();
+        this.measureRoom();
+        eachSecond();
+      }),
+    ];
+  }
+
+  stop(): void {
+    for (const timer of this.intervals) clearInterval(timer);
+    this.isStopped = true;
   }
 
   commit(commits: Commits, mayDefer: boolean): UnsyncedCommit | undefined {
@@ -123,7 +149,7 @@ export class DiskGuard {
     this.log({ level: 'alarm', event: 'store_missing', fields: { reason, ...copy, advice: MISSING_ADVICE } });
   }
 
-  /** Lets a full store write again if there is space. Call it every {@link FULL_RETRY_MS}. */
+  /** Lets a full store write again if there is space. */
   probeSpace(): void {
     const { store } = this;
     if (this.isStoreMissing || this.isStopped) return;

@@ -6,7 +6,11 @@ import type { OpenEngine } from '../engine.ts';
  * Only `load` loads the engine's library, so a process that opens no store runs without it.
  */
 export interface DurableEngine {
+  /** Its name in `--engine`. */
+  readonly name: string;
   readonly files: StoreFiles;
+  /** The memory that it needs besides its cache. */
+  readonly buffersKiB: number;
   /** Returns whether the error shows the store itself to be bad, so that a restart would not help. */
   isCorruption(error: unknown): boolean;
   /** Returns whether work on the store at `path` has failed for lack of space. */
@@ -20,8 +24,8 @@ export interface LoadedEngine {
   forNode(options: EngineOptions): OpenEngine;
   /** Locks and opens a store, or creates it, without quarantine, reserve or maintenance. */
   openStore(options: StoreOptions): Store;
-  /** Converts a closed store to the format that earlier releases can open, and returns that format. */
-  downgrade(path: string, progress: (done: string) => void): number;
+  /** Converts a closed store to the format that earlier releases can open, and returns that format. Absent if they lack the engine. */
+  readonly downgrade?: (path: string, progress: (done: string) => void) => number;
 }
 
 export interface EngineOptions {
@@ -40,6 +44,8 @@ export interface StoreOptions {
 export interface StoreFiles {
   /** The store's name in the data directory. The names of all its other files begin with it. */
   readonly name: string;
+  /** The store is a directory, which is moved and deleted whole. */
+  readonly isDirectory?: true;
   /** These hold commits, so quarantine keeps them. Closing the store removes them, unless the disk is full. */
   readonly logs: readonly PathOf[];
   /** These describe one store, and must not outlast it. */

@@ -61,6 +61,7 @@ function moveFiles(files: StoreFiles, path: string): void {
   // If the file is missing, an interrupted quarantine has already moved it, and that copy must be kept.
   if (existsSync(path)) {
     for (const logOf of files.logs) rmSync(logOf(quarantinePathOf(path)), { force: true });
+    if (files.isDirectory) rmSync(quarantinePathOf(path), { force: true, recursive: true });
     renameSync(path, quarantinePathOf(path));
   }
   for (const logOf of files.logs)

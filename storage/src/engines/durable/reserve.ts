@@ -12,24 +12,31 @@ export interface ReservedStore {
   readOnly: boolean;
   /** The space that the writes since opening can have taken. */
   readonly bytesWritten: number;
-  /** The space that the data takes, without free pages. */
-  bytes(): number;
   /** Returns whether the disk accepts a commit of this size. */
   canWrite(bytes: number): boolean;
 }
 
 /** The space that a store's files take, and the ways to limit it. */
 export interface StoreSpace {
-  /** The size on disk, without the WAL. */
-  fileBytes(): number;
-  /** What `fileBytes` will be after a checkpoint. */
-  checkpointedBytes(): number;
-  walBytes(): number;
+  /** The size of the store's files on disk. */
+  ownBytes(): number;
+  /** What the files can grow by without another write, in a checkpoint or a compaction. */
+  growthBytes(): number;
+  /** The space in the files that new rows can use. */
+  reusableBytes(): number;
+  /** The part of `growthBytes` without which deletes would free nothing. The ballast holds it too. */
+  compactionBytes(): number;
+  /** Absent if commits never reuse the space of the WAL. */
+  readonly wal?: ReusedWal;
+  /** Tells the store whether the volume needs its reusable space. */
+  setSpaceNeeded?(isNeeded: boolean): void;
+}
+
+export interface ReusedWal {
+  bytes(): number;
   checkpoint(): void;
   /** Checkpoints, and returns the WAL's space to the volume. */
-  emptyWal(): void;
-  /** Tells the store whether the volume needs its free pages. */
-  setSpaceNeeded(isNeeded: boolean): void;
+  empty(): void;
 }
 
 const MIB = 1024 * 1024;
@@ -42,7 +49,7 @@ function reserveOf(volumeBytes: number): number {
 
 /**
  * Keeps the last part of a volume for the writes that free space. The room of a store is the volume's free space, the
- * free pages of its file, and its ballast. As the room shrinks, the store refuses one use after another:
+ * reusable space in its files, and its ballast, less what its files can grow by. As the room shrinks, the store refuses one use after another:
  *
  *     the reserve         values     the store is full, until it has an eighth more
  *     half of it          copies
@@ -96,16 +103,14 @@ export class Reserve {
     this.bytes = reserveOf(Math.min(volume().totalBytes, this.quotaBytes));
     const spare = this.spareBytes(volume());
     // A checkpoint can add the whole WAL to the file, and until it succeeds the WAL only grows.
-    const wanted = Math.min(this.walBytes + 2 * MIB, this.bytes, spare - this.bytes / 2);
+    const needed = Math.min(this.walBytes + 2 * MIB, this.bytes) + space.compactionBytes();
+    const wanted = Math.min(needed, spare - this.bytes / 2);
     ballast.resize(STEP_BYTES * Math.max(0, Math.floor(wanted / STEP_BYTES)));
-    if (spare < 2 * this.bytes) this.limitWal();
-    // The WAL keeps its size, so a program that goes on filling the volume cannot take this part.
-    const claim = Math.floor(Math.min(MIB, this.bytes / 4, (spare - ballast.bytes) / 3));
-    if (spare < 2 * this.bytes && this.walBytes < claim) store.canWrite(claim);
+    if (space.wal !== undefined && spare < 2 * this.bytes) this.limitWal(space.wal, spare);
 
     const spareAfter = this.spareBytes(volume());
-    space.setSpaceNeeded(spareAfter < 2 * this.bytes);
-    this.roomBytes = spareAfter + space.checkpointedBytes() - store.bytes();
+    space.setSpaceNeeded?.(spareAfter < 2 * this.bytes);
+    this.roomBytes = spareAfter + space.reusableBytes();
     this.isFull = store.readOnly || this.roomBytes < (this.isFull ? 9 / 8 : 1) * this.bytes;
     this.walRoomBytes = spareAfter - ballast.bytes + this.walBytes;
     const margin = Math.min(spareAfter - ballast.bytes, this.roomBytes - this.bytes);
@@ -131,25 +136,27 @@ export class Reserve {
   }
 
   /** After a checkpoint, commits reuse the WAL's space. */
-  private limitWal(): void {
+  private limitWal(wal: ReusedWal, spare: number): void {
     const { store, space } = this;
-    const hasChanged =
-      store.bytesWritten > this.measuredAt || space.checkpointedBytes() !== space.fileBytes();
-    if (this.walBytes > this.bytes / 2) space.emptyWal();
-    else if (hasChanged || store.readOnly) space.checkpoint();
+    const hasChanged = store.bytesWritten > this.measuredAt || space.growthBytes() !== 0;
+    if (wal.bytes() > this.bytes / 2) wal.empty();
+    else if (hasChanged || store.readOnly) wal.checkpoint();
+    // The WAL keeps its size, so a program that goes on filling the volume cannot take this part.
+    const claim = Math.floor(Math.min(MIB, this.bytes / 4, (spare - this.ballast.bytes) / 3));
+    if (wal.bytes() < claim) store.canWrite(claim);
   }
 
-  /** Returns the space that the volume would have after a checkpoint, without the ballast. */
+  /** Returns the space that the volume would have once the files have grown, without the ballast. */
   private spareBytes({ freeBytes }: VolumeSpace): number {
     const free = Math.min(freeBytes, this.quotaBytes - this.ownBytes);
-    return free + this.ballast.bytes - (this.space.checkpointedBytes() - this.space.fileBytes());
+    return free + this.ballast.bytes - this.space.growthBytes();
   }
 
   private get walBytes(): number {
-    return this.space.walBytes();
+    return this.space.wal?.bytes() ?? 0;
   }
 
   private get ownBytes(): number {
-    return this.space.fileBytes() + this.walBytes + this.ballast.bytes;
+    return this.space.ownBytes() + this.ballast.bytes;
   }
 }

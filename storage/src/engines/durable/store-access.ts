@@ -22,7 +22,8 @@ export function ensureWritable(files: StoreFiles, path: string): void {
   );
   for (const file of [path, ...sideFiles]) {
     const isDirectory = statSync(file, { throwIfNoEntry: false })?.isDirectory() === true;
-    const why = isDirectory ? 'it is a directory' : whyUnwritable(file);
+    const mayBeDirectory = file === path && files.isDirectory === true;
+    const why = isDirectory && !mayBeDirectory ? 'it is a directory' : whyUnwritable(file);
     if (why !== undefined) throw new StoreUnusable(`cannot write ${file}: ${why}`);
   }
 }

@@ -1,8 +1,9 @@
 import { closeSync, openSync, read } from 'node:fs';
+import { POOL_THREADS } from '../../engines/durable/row-prefetch.ts';
 import { TablePage } from './table-page.ts';
 
 /** One of Node's threads stays free for the sync of the WAL. */
-const READS_MAX = Math.max(1, (Number(process.env['UV_THREADPOOL_SIZE']) || 4) - 1);
+const READS_MAX = Math.max(1, POOL_THREADS - 1);
 
 /** Reads pages of the database file in Node's thread pool, past SQLite and its WAL. */
 export class PageFile {

@@ -1,29 +1,38 @@
 import type { Prefetch } from '@circlet/shared/host/ports.ts';
 import { isListRequest } from '@circlet/shared/protocol/coordinator-node/listing.ts';
 import type { ReplicaRequest } from '@circlet/shared/protocol/message.ts';
+import type { FullKey } from '@circlet/shared/ring/key.ts';
 import { positionOf, prefixOf } from '@circlet/shared/ring/position.ts';
-import type { RowPages } from './row-pages.ts';
 import type { SlowReads } from './slow-reads.ts';
 
+/** Brings rows into memory without blocking the thread. */
+export interface RowLoader {
+  isCached(prefix: number): boolean;
+  /** Never rejects: the store meets the error again when it reads the row itself. */
+  load(prefix: number, isWrite: boolean, key: FullKey): Promise<void>;
+}
+
+/** The threads in which Node reads and syncs files. */
+export const POOL_THREADS = Number(process.env['UV_THREADPOOL_SIZE']) || 4;
 /** A third of a second on a volume of 3,000 IOPS. */
 const HELD_MAX = 1_024;
 /** A node whose disk hangs must block on it and fall silent, so that coordinators turn to other nodes. */
 const STALLED_MS = 250;
 
 /**
- * While reads are slow, holds each request until the pages of its row are in memory. Reads from the disk then overlap,
+ * While reads are slow, holds each request until its row is in memory. Reads from the disk then overlap,
  * and the node's thread serves other keys meanwhile. The requests for one key keep their order.
  */
 export class RowPrefetch implements Prefetch {
-  private readonly pages: Pick<RowPages, 'isCached' | 'load'>;
+  private readonly loader: RowLoader;
   private readonly slowReads: Pick<SlowReads, 'areCommon'>;
   private readonly byPrefix = new Map<number, (() => void)[]>();
   private held = 0;
   /** Fires once no load has ended for `STALLED_MS`. */
   private readonly watchdog = setTimeout(() => this.releaseAll(), STALLED_MS).unref();
 
-  constructor(pages: RowPrefetch['pages'], slowReads: RowPrefetch['slowReads']) {
-    this.pages = pages;
+  constructor(loader: RowLoader, slowReads: RowPrefetch['slowReads']) {
+    this.loader = loader;
     this.slowReads = slowReads;
   }
 
@@ -32,8 +41,12 @@ export class RowPrefetch implements Prefetch {
   }
 
   admit(request: ReplicaRequest, release: () => void): boolean {
-    const prefix = isListRequest(request) ? undefined : prefixOf(positionOf(request.key));
-    if (prefix === undefined || (!this.byPrefix.has(prefix) && !this.mustLoad(prefix))) {
+    if (isListRequest(request)) {
+      release();
+      return true;
+    }
+    const prefix = prefixOf(positionOf(request.key));
+    if (!this.byPrefix.has(prefix) && !this.mustLoad(prefix)) {
       release();
       return true;
     }
@@ -43,7 +56,7 @@ export class RowPrefetch implements Prefetch {
     const waiting = this.byPrefix.get(prefix) ?? [];
     this.byPrefix.set(prefix, waiting);
     if (waiting.push(release) === 1)
-      void this.pages.load(prefix, request.kind !== 'read').then(() => this.release(prefix));
+      void this.loader.load(prefix, request.kind !== 'read', request.key).then(() => this.release(prefix));
     return true;
   }
 
@@ -52,7 +65,7 @@ export class RowPrefetch implements Prefetch {
   }
 
   private mustLoad(prefix: number): boolean {
-    return this.slowReads.areCommon(performance.now()) && !this.pages.isCached(prefix);
+    return this.slowReads.areCommon(performance.now()) && !this.loader.isCached(prefix);
   }
 
   private release(prefix: number): void {

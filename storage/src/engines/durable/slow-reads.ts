@@ -7,6 +7,9 @@ const AMONG_READS = 256;
 /** Prefetching hides the evidence, so it pauses after this time until reads have proved slow again. */
 const LASTS_MS = 30_000;
 
+/** Returns the pages of 4 KiB that the process has read past the kernel's cache. The system counts blocks of 512 bytes. */
+export const pagesRead = (): number => process.resourceUsage().fsRead / 8;
+
 /** Tells from the time that reads of rows block the thread whether the store has outgrown its memory. */
 export class SlowReads {
   private reads = 0;

@@ -1,0 +1,71 @@
+import { existsSync, readdirSync, readFileSync, rmSync, statSync, writeFileSync } from 'node:fs';
+import { join } from 'node:path';
+import { makeDirectory } from '@circlet/shared/adapters/file-errors.ts';
+import { ROCKSDB } from '../rocksdb/definition.ts';
+import { SQLITE } from '../sqlite/definition.ts';
+import { PLACEHOLDER } from '../sqlite/placeholder.ts';
+import { syncDirectory } from '../sync-directory.ts';
+import type { DurableEngine } from './durable/durable-engine.ts';
+import { StoreUnusable } from './errors.ts';
+
+export const DEFAULT_ENGINE: DurableEngine = SQLITE;
+const ENGINES: readonly DurableEngine[] = [SQLITE, ROCKSDB];
+
+/** Every engine names its store like this. */
+const STORE_NAME = /^store\.[a-z\d]+$/;
+
+/**
+ * Returns the engine of the store in a data directory, or else the one with this name. Throws {@link StoreUnusable}
+ * rather than let a node start beside a store that it would not read.
+ */
+export function engineFor(dataDir: string, name = DEFAULT_ENGINE.name): DurableEngine {
+  const [other] = ENGINES.filter((each) => each !== SQLITE && existsSync(join(dataDir, each.files.name)));
+  const sqliteBytes = sizeOf(placeholderPathIn(dataDir));
+  if (other !== undefined) {
+    // A smaller file is a placeholder, even if it is damaged.
+    if (sqliteBytes === undefined || sqliteBytes <= PLACEHOLDER.length) return other;
+    throw new StoreUnusable(
+      `${dataDir} has two stores, ${SQLITE.files.name} and ${other.files.name}: move one of them away`,
+    );
+  }
+  if (hasPlaceholder(dataDir)) refuseUnknownStore(dataDir);
+  else if (sqliteBytes !== undefined) return SQLITE;
+  return ENGINES.find((each) => each.name === name) ?? DEFAULT_ENGINE;
+}
+
+/** Returns whether the data directory has a store of any engine. */
+export function hasStore(dataDir: string): boolean {
+  const { files } = engineFor(dataDir);
+  return existsSync(join(dataDir, files.name)) && (files !== SQLITE.files || !hasPlaceholder(dataDir));
+}
+
+/** Writes or removes the placeholder. Call it with the result of {@link engineFor}, before that creates its store. */
+export function claimDataDirectory(engine: DurableEngine, dataDir: string): void {
+  if (engine === SQLITE) return removePlaceholder(dataDir);
+  if (hasPlaceholder(dataDir)) return;
+  makeDirectory(dataDir);
+  const isNew = !existsSync(join(dataDir, engine.files.name));
+  // Without a store beside it, a file that has appeared meanwhile is another node's.
+  writeFileSync(placeholderPathIn(dataDir), PLACEHOLDER, { flag: isNew ? 'wx' : 'w', flush: true });
+  syncDirectory(dataDir);
+}
+
+export function removePlaceholder(dataDir: string): void {
+  if (hasPlaceholder(dataDir)) rmSync(placeholderPathIn(dataDir));
+}
+
+function refuseUnknownStore(dataDir: string): void {
+  const unknown = readdirSync(dataDir).find((name) => STORE_NAME.test(name) && name !== SQLITE.files.name);
+  if (unknown !== undefined)
+    throw new StoreUnusable(`${join(dataDir, unknown)} is the store of an engine that this release lacks`);
+}
+
+function hasPlaceholder(dataDir: string): boolean {
+  const path = placeholderPathIn(dataDir);
+  return sizeOf(path) === PLACEHOLDER.length && readFileSync(path).equals(PLACEHOLDER);
+}
+
+const placeholderPathIn = (dataDir: string) => join(dataDir, SQLITE.files.name);
+
+/** Leaves it to the engine to report a directory that cannot be read. */
+const sizeOf = (path: string) => (existsSync(path) ? statSync(path).size : undefined);

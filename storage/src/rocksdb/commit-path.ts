@@ -1,0 +1,220 @@
+import { closeSync, existsSync, fdatasyncSync, openSync, readdirSync, rmSync } from 'node:fs';
+import { dirname, join } from 'node:path';
+import { MIRRORED_RECORDS, type UnsyncedCommit } from '../core/store/store.ts';
+import { probeFindsNoSpace } from '../engines/durable/disk-space.ts';
+import { MetaMirror, mirrorPathOf } from '../engines/durable/meta-mirror.ts';
+import { SyncTimes } from '../engines/durable/sync-times.ts';
+import { StoreDamaged } from '../engines/errors.ts';
+import { syncDirectory } from '../sync-directory.ts';
+import { type CommitRecord, readCommitRecord, writeCommitRecord } from './commit-record.ts';
+import { Database } from './database.ts';
+import { DiskFull, toStoreError } from './errors.ts';
+import { bytesOfNumber } from './keys.ts';
+import { Watermark } from './watermark.ts';
+
+/** The mirror's record of the last commit that changed it. Unlike the watermark, it is synced. */
+const MIRRORED_COMMIT = 'commit';
+
+/**
+ * Makes a store's writes durable, and notices when it opens that some are lost.
+ *
+ *     commit record  ->  write to the WAL  ->  sync the WAL  ->  watermark  ->  mirror
+ */
+export class CommitPath {
+  /** It is replaced when a store that was opened on a full disk becomes writable. */
+  database: Database;
+  /** The record of the open transaction, which its writes keep up to date. */
+  record: CommitRecord;
+  private committed: CommitRecord;
+  private readonly path: string;
+  private readonly cacheKiB: number;
+  private readonly watermark: Watermark;
+  private readonly mirror: MetaMirror;
+  private readonly times = new SyncTimes();
+  /** The prefixes of the entries that the transaction wrote, or undefined if it wrote anything else too. */
+  private written: number[] | undefined = [];
+  private lastSynced: number;
+  private isClosed = false;
+
+  /** The caller holds the store's lock. Throws {@link StoreDamaged} if an acknowledged commit is missing. */
+  constructor(path: string, cacheKiB: number) {
+    this.path = path;
+    this.cacheKiB = cacheKiB;
+    if (!existsSync(path)) rmSync(mirrorPathOf(path), { force: true });
+    this.watermark = new Watermark(path);
+    this.mirror = new MetaMirror(mirrorPathOf(path));
+    const mirrored = this.mirror.all[MIRRORED_COMMIT];
+    const acknowledged = Math.max(
+      this.watermark.read(),
+      mirrored === undefined ? 0 : Buffer.from(mirrored, 'base64').readDoubleBE(),
+    );
+    // Opening for writing would delete what a damaged manifest has lost sight of, which quarantine should keep.
+    const isNew = acknowledged === 0 && !existsSync(join(path, 'CURRENT'));
+    this.database = new Database(path, cacheKiB, isNew);
+    try {
+      this.committed = readCommitRecord(this.database);
+      const { number } = this.committed;
+      if (number < acknowledged)
+        throw new StoreDamaged(`${path} ends with commit ${number}, but ${acknowledged} was acknowledged`);
+      syncWals(path);
+    } catch (error) {
+      this.database.close();
+      throw error;
+    }
+    this.record = { ...this.committed };
+    this.lastSynced = this.committed.number;
+  }
+
+  /** Reopens the database for writing, if the disk has room for that. Returns whether it is writable. */
+  makeWritable(): boolean {
+    if (this.database.isWritable) return true;
+    if (probeFindsNoSpace(this.path)) return false;
+    this.database.close();
+    try {
+      this.database = new Database(this.path, this.cacheKiB, true);
+    } catch (error) {
+      if (!(error instanceof DiskFull)) throw error;
+      this.database = new Database(this.path, this.cacheKiB, false);
+    }
+    return this.database.isWritable;
+  }
+
+  /** Makes the store's directory, the format and the commits so far known to every later start. */
+  settle(): void {
+    translated(() => {
+      this.watermark.write(this.lastSynced);
+      this.watermark.sync();
+      this.mirror.openIfPresent();
+      for (const directory of [this.path, dirname(this.path)]) syncDirectory(directory);
+    });
+  }
+
+  /** Whether recent syncs took so long that reads should not wait for them. */
+  get isDiskSlow(): boolean {
+    return this.times.areSlow;
+  }
+
+  /** Call it when writing or deleting the row or hint at `prefix`. */
+  onWrite(prefix: number): void {
+    this.written?.push(prefix);
+  }
+
+  /** The commit of a meta record is always synced at once. */
+  onMetaWrite(name: string, value: Uint8Array): void {
+    this.written = undefined;
+    if (!MIRRORED_RECORDS.includes(name)) return;
+    this.mirror.put(name, value);
+    this.mirror.put(MIRRORED_COMMIT, bytesOfNumber(this.committed.number + 1));
+  }
+
+  /** Makes the transaction durable, or throws. */
+  commit(): void {
+    if (!this.database.isWriting) return;
+    this.commitToWal();
+    this.sync();
+  }
+
+  /** Commits, and leaves the sync to the caller if only rows and hints were written. */
+  commitUnsynced(): UnsyncedCommit | undefined {
+    const { written } = this;
+    if (written === undefined || !this.database.isWriting) {
+      this.commit();
+      return undefined;
+    }
+    this.commitToWal();
+    const { number } = this.committed;
+    return {
+      prefixes: written,
+      sync: () => this.sync(),
+      syncInBackground: (done) => {
+        const beganMs = performance.now();
+        this.database.syncInBackground((error) => {
+          this.times.record(beganMs);
+          if (!this.isClosed) done(this.afterBackgroundSync(number, error));
+        });
+      },
+    };
+  }
+
+  private commitToWal(): void {
+    // Two unsynced commits could be in two WALs. If a power cut kept only the later one, that would look like damage.
+    this.sync();
+    this.record.number = this.committed.number + 1;
+    writeCommitRecord(this.database, this.record);
+    this.database.commit();
+    this.committed = { ...this.record };
+    this.written = [];
+  }
+
+  private sync(): void {
+    if (this.lastSynced === this.committed.number) return;
+    const beganMs = performance.now();
+    this.database.sync();
+    this.times.record(beganMs);
+    this.afterSync();
+  }
+
+  /** Returns the error, if the sync or the work after it failed. */
+  private afterBackgroundSync(number: number, syncError: unknown): unknown {
+    // A blocking sync may have done the work meanwhile.
+    if (this.lastSynced >= number) return undefined;
+    try {
+      if (syncError === undefined) this.afterSync();
+      return syncError;
+    } catch (error) {
+      return error;
+    }
+  }
+
+  private afterSync(): void {
+    this.lastSynced = this.committed.number;
+    translated(() => {
+      try {
+        this.watermark.write(this.lastSynced);
+      } finally {
+        this.mirror.afterCommit();
+      }
+    });
+  }
+
+  rollback(): void {
+    this.database.rollback();
+    this.mirror.undo();
+    this.record = { ...this.committed };
+    this.written = [];
+  }
+
+  /** With `isAsItIs`, RocksDB stays open, because closing writes files to whatever has the store's path. */
+  close(isAsItIs: boolean): void {
+    this.isClosed = true;
+    try {
+      this.rollback();
+      this.sync();
+      this.watermark.sync();
+    } finally {
+      this.watermark.close();
+      this.mirror.close();
+      if (!isAsItIs) this.database.close();
+    }
+  }
+}
+
+/** A killed process may have left commits only in the kernel's cache, and they must not be served from there. */
+function syncWals(path: string): void {
+  for (const name of readdirSync(path).filter((each) => each.endsWith('.log'))) {
+    const file = openSync(join(path, name), 'r');
+    try {
+      fdatasyncSync(file);
+    } finally {
+      closeSync(file);
+    }
+  }
+}
+
+function translated(work: () => void): void {
+  try {
+    work();
+  } catch (error) {
+    throw toStoreError(error);
+  }
+}

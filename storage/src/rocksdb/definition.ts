@@ -1,0 +1,38 @@
+import manifest from '../../package.json' with { type: 'json' };
+import type { DurableEngine } from '../engines/durable/durable-engine.ts';
+import { StoreUnusable } from '../engines/errors.ts';
+import { DiskFull, isCorruption } from './errors.ts';
+import { ROCKSDB_FILES } from './store-files.ts';
+
+const LIBRARY = '@harperfast/rocksdb-js';
+
+export const ROCKSDB: DurableEngine = {
+  name: 'rocksdb',
+  files: ROCKSDB_FILES,
+  // Up to four memtables of 16 MiB.
+  buffersKiB: 64 * 1024,
+  isCorruption,
+  isDiskFull: (error) => error instanceof DiskFull,
+  isLibraryError: (error) => error instanceof DiskFull || error instanceof StoreUnusable,
+  async load() {
+    await import('./database.ts').catch((error: unknown) => {
+      throw new StoreUnusable(installAdvice(error), { cause: error });
+    });
+    const { rocksEngine } = await import('./rocks-engine.ts');
+    const { RocksStore } = await import('./rocks-store.ts');
+    return { forNode: rocksEngine, openStore: (options) => new RocksStore(options) };
+  },
+};
+
+/** On Node 20, npm leaves out the library's binary unless it is named. */
+function installAdvice(error: unknown): string {
+  const version = manifest.dependencies[LIBRARY];
+  const binary = `${LIBRARY}-${process.platform}-${process.arch}${process.platform === 'linux' ? libc() : ''}`;
+  const [reason] = String(error instanceof Error ? error.message : error).split('\n');
+  return `the rocksdb engine needs its library. Run "npm install ${LIBRARY}@${version} ${binary}@${version}" where circlet is installed (${reason})`;
+}
+
+function libc(): string {
+  const { header } = process.report.getReport() as { header: { glibcVersionRuntime?: string } };
+  return header.glibcVersionRuntime === undefined ? '-musl' : '-glibc';
+}

@@ -1,0 +1,42 @@
+import { StoreOutdated } from '../core/store/store.ts';
+import { isOutOfSpace } from '../engines/durable/disk-space.ts';
+import { StoreDamaged, StoreUnusable } from '../engines/errors.ts';
+
+/** A write found no space. It has changed nothing, and RocksDB writes again once there is room. */
+export class DiskFull extends Error {
+  override name = 'DiskFull';
+}
+
+export function isCorruption(error: unknown): boolean {
+  return error instanceof StoreDamaged || error instanceof StoreOutdated;
+}
+
+/** Returns whether the process must exit because its view of the files may be wrong. */
+export function isFatal(error: unknown): boolean {
+  return error instanceof StoreUnusable || error instanceof StoreOutdated;
+}
+
+/** Classifies an error of the library or the file system. The library gives most causes only as text. */
+export function toStoreError(error: unknown): Error {
+  const text = messageOf(error);
+  if (isOutOfSpace(error) || /No space left on device|quota exceeded/.test(text))
+    return new DiskFull(`the disk or its quota is full: ${text}`, { cause: error });
+  return new (text.includes('Corruption:') ? StoreDamaged : StoreUnusable)(`RocksDB says "${text}"`, {
+    cause: error,
+  });
+}
+
+/** While the store opens, its lock is held, so a file that RocksDB misses is lost. */
+export function toOpenError(error: unknown): Error {
+  const text = messageOf(error);
+  return /No such file or directory|NotFound:|does not exist/.test(text)
+    ? new StoreDamaged(`RocksDB says "${text}"`, { cause: error })
+    : toStoreError(error);
+}
+
+/** A failed sync is fatal even on a full disk: the commit cannot be rolled back, and its pages may be gone. */
+export function toFailedSync(error: unknown): Error {
+  return new StoreUnusable(`disk I/O error: ${messageOf(error)}`, { cause: error });
+}
+
+const messageOf = (error: unknown): string => (error instanceof Error ? error.message : String(error));

@@ -1,0 +1,155 @@
+import { join } from 'node:path';
+import type { LogEvent } from '@circlet/shared/host/machine.ts';
+import type { Prefetch } from '@circlet/shared/host/ports.ts';
+import { isListRequest } from '@circlet/shared/protocol/coordinator-node/listing.ts';
+import type { UnsyncedCommit } from '../core/store/store.ts';
+import { DiskGuard } from '../engines/durable/disk-guard.ts';
+import type { EngineOptions } from '../engines/durable/durable-engine.ts';
+import { markIfCorrupt, openOrQuarantine } from '../engines/durable/quarantine.ts';
+import { Reserve } from '../engines/durable/reserve.ts';
+import { RowPrefetch } from '../engines/durable/row-prefetch.ts';
+import { pagesRead } from '../engines/durable/slow-reads.ts';
+import type { Engine, OpenEngine } from '../engines/engine.ts';
+import { StoreMissing } from '../engines/errors.ts';
+import type { HostSlices } from '../engines/host-slices.ts';
+import { DiskFull, isCorruption, isFatal } from './errors.ts';
+import { Purger } from './purger.ts';
+import { RocksStore } from './rocks-store.ts';
+import { RocksRowLoader } from './row-loader.ts';
+import { StoreDirectory } from './store-directory.ts';
+import { ROCKSDB_FILES } from './store-files.ts';
+
+const QUARANTINE_RULES = { files: ROCKSDB_FILES, isCorruption };
+/** A cloud's volume counts this much of a sequential write as one operation. */
+const BLOCKS_PER_WRITE = 512;
+/** Far less than it takes to fill a memtable. */
+const STALL_CHECK_MS = 10;
+
+/** Returns the engine that keeps a RocksDB directory in `dataDir`. */
+export function rocksEngine(options: EngineOptions): OpenEngine {
+  return (log) => new RocksEngine(options, log);
+}
+
+class RocksEngine implements Engine {
+  readonly name = 'rocksdb';
+  readonly store: RocksStore;
+  readonly prefetch: Prefetch;
+  readonly disk: NonNullable<Engine['disk']>;
+  private readonly path: string;
+  private readonly files: StoreDirectory;
+  private readonly reserve: Reserve;
+  private readonly guard: DiskGuard;
+  private stall = { isStalled: false, checkedMs: Number.NEGATIVE_INFINITY };
+
+  constructor({ dataDir, cacheKiB }: EngineOptions, log: (entry: LogEvent) => void) {
+    const path = join(dataDir, ROCKSDB_FILES.name);
+    this.path = path;
+    const store = openOrQuarantine(
+      QUARANTINE_RULES,
+      path,
+      () => new RocksStore({ path, cacheKiB }),
+      (to, reason) => log({ level: 'alarm', event: 'store_set_aside', fields: { to, reason } }),
+    );
+    this.store = store;
+    this.files = new StoreDirectory(store, path);
+    store.reserve = this.reserve = new Reserve(store, this.files, path);
+    const { files, reserve } = this;
+    // No single file holds the store, so there is nothing to copy it from.
+    this.guard = new DiskGuard({ dataDir, store, reserve, files, prepareCopy: () => undefined, log });
+    const isStalled = () => this.isStalled();
+    this.prefetch = refusingWrites(isStalled, new RowPrefetch(new RocksRowLoader(store), store.slowReads));
+    this.disk = {
+      reads: pagesRead,
+      isStalled,
+      get checkpointWrites() {
+        return process.resourceUsage().fsWrite / BLOCKS_PER_WRITE;
+      },
+    };
+    this.guard.measureRoom();
+    // That has given up the ballast, if the disk is full.
+    if (store.readOnly) this.guard.probeSpace();
+  }
+
+  get isDiskSlow(): boolean {
+    return this.store.commits.isDiskSlow;
+  }
+
+  get isWriting(): boolean {
+    return this.store.database.isWriting;
+  }
+
+  get isStoreMissing(): boolean {
+    return this.guard.isStoreMissing;
+  }
+
+  commit(mayDefer: boolean): UnsyncedCommit | undefined {
+    try {
+      return this.guard.commit(this.store.commits, mayDefer);
+    } catch (error) {
+      // Without its directory RocksDB cannot create files, and an exit would destroy the data.
+      if (!isFatal(error) || this.files.findMissing() === undefined) throw error;
+      this.guard.checkFiles();
+      throw new StoreMissing('RocksDB cannot write without its files', { cause: error });
+    }
+  }
+
+  availableBytes(): number | undefined {
+    return this.guard.availableBytes();
+  }
+
+  isFatal(error: unknown): boolean {
+    if (error instanceof DiskFull) this.guard.onDiskFull();
+    return isFatal(error);
+  }
+
+  isDiskFull(error: unknown): boolean {
+    return error instanceof DiskFull;
+  }
+
+  onFatalError(error: unknown): void {
+    this.guard.isStopped = true;
+    // The marker would condemn whichever store has this one's path.
+    if (this.files.findMissing() === undefined) markIfCorrupt(QUARANTINE_RULES, this.path, error);
+  }
+
+  startMaintenance(slices: HostSlices, fatal: (error: unknown) => void): void {
+    const purger = new Purger(this.store, this.reserve, this.guard);
+    this.guard.start(fatal, () => void purger.runIfDue(slices).catch(fatal));
+  }
+
+  close(): void {
+    this.guard.stop();
+    const isMissing = this.files.findMissing() !== undefined;
+    try {
+      this.store.close(isMissing);
+    } catch (error) {
+      if (!isMissing) markIfCorrupt(QUARANTINE_RULES, this.path, error);
+      throw error;
+    } finally {
+      this.files.close();
+      this.reserve.close();
+    }
+  }
+
+  /** Whether further writes could make the thread wait for a flush or a compaction. A read-only store refuses them itself. */
+  private isStalled(): boolean {
+    const nowMs = performance.now();
+    if (nowMs - this.stall.checkedMs >= STALL_CHECK_MS) {
+      const isStalled = !this.guard.isStopped && !this.store.readOnly && this.store.database.isBehind;
+      this.stall = { isStalled, checkedMs: nowMs };
+    }
+    return this.stall.isStalled;
+  }
+}
+
+/** The host refuses as `busy` what the prefetch does not admit, and the client gets 429. */
+function refusingWrites(isStalled: () => boolean, rows: Prefetch): Prefetch {
+  return {
+    get isActive() {
+      return rows.isActive || isStalled();
+    },
+    admit: (request, release) =>
+      (request.kind === 'read' || isListRequest(request) || !isStalled()) && rows.admit(request, release),
+    releaseAll: () => rows.releaseAll(),
+  };
+}

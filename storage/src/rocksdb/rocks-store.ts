@@ -1,0 +1,285 @@
+import { randomBytes } from 'node:crypto';
+import {
+  ABSENT,
+  type Entry,
+  type Locator,
+  type Lookup,
+  RING_END,
+  type ScanLimits,
+  type ScanResult,
+  type SpaceUse,
+  type Store,
+  type Table,
+} from '../core/store/store.ts';
+import type { StoreOptions } from '../engines/durable/durable-engine.ts';
+import { SlowReads } from '../engines/durable/slow-reads.ts';
+import { StoreLock } from '../engines/durable/store-lock.ts';
+import { StoreDamaged } from '../engines/errors.ts';
+import { CommitPath } from './commit-path.ts';
+import type { Database } from './database.ts';
+import { DiskFull } from './errors.ts';
+import {
+  boundKey,
+  bytesOfNumber,
+  keyAfter,
+  locatorOf,
+  type PiecedTable,
+  pieceKey,
+  rangeOf,
+  taggedKey,
+  untagged,
+} from './keys.ts';
+import { joinPieces, lengthOf, writePieces } from './pieces.ts';
+import { ROCKSDB_FILES } from './store-files.ts';
+
+/** About what RocksDB and the key index add to an entry, besides a second copy of its key. */
+const ENTRY_BYTES = 50;
+const EMPTY = new Uint8Array(0);
+
+/** What is known of an entry. `length` is undefined if it is absent. */
+interface KnownEntry {
+  readonly key: Buffer;
+  readonly length: number | undefined;
+  readonly value?: Uint8Array | undefined;
+}
+
+/**
+ * A store in one RocksDB directory, synced at each commit. RocksDB checksums every block, so no single entry is ever
+ * reported as corrupt: any damage throws {@link StoreDamaged}.
+ */
+export class RocksStore implements Store {
+  readonly disk: string;
+  /** Set by the engine when a write finds the disk full, or the files are missing. */
+  readOnly: boolean;
+  /** Set by the engine. Without it, the store uses all of its volume. */
+  reserve: Pick<Store, 'hasRoomFor'> | undefined;
+  /** The space that the writes since opening can have taken: in the WAL, in a table, and in that table's compaction. */
+  bytesWritten = 0;
+  /** A store that has lost commits does not open. */
+  readonly mayHaveLostCommits = false;
+  /** How often a purge has been started anew since opening. */
+  purgeRequests = 0;
+  readonly commits: CommitPath;
+  readonly slowReads = new SlowReads();
+  private readonly lock: StoreLock;
+  /** The last entry read, until the next write. A write looks up what it replaces right after its caller did. */
+  private lastRead: KnownEntry | undefined;
+
+  /** On a full disk, an existing store opens read-only, until `canWrite` finds room. */
+  constructor({ path, cacheKiB, newDisk = () => randomBytes(16) }: StoreOptions) {
+    this.lock = new StoreLock(ROCKSDB_FILES, path);
+    let commits: CommitPath | undefined;
+    try {
+      this.commits = commits = new CommitPath(path, cacheKiB);
+      const stored = this.readMeta('disk');
+      if (stored === undefined && commits.record.number > 0)
+        throw new StoreDamaged(`${path} has lost its first commits`);
+      this.readOnly = !commits.makeWritable();
+      const disk = stored ?? newDisk();
+      this.disk = Buffer.from(disk).toString('hex');
+      if (stored === undefined) this.writeMeta('disk', disk);
+      this.commit();
+      if (!this.readOnly) commits.settle();
+    } catch (error) {
+      try {
+        commits?.close(false);
+      } catch {
+        // Closing flushes, and so meets the same fault again.
+      }
+      this.lock.release();
+      throw error;
+    }
+  }
+
+  get database(): Database {
+    return this.commits.database;
+  }
+
+  hasRoomFor(use: SpaceUse): boolean {
+    return !this.readOnly && this.reserve?.hasRoomFor(use) !== false;
+  }
+
+  get(table: Table, at: Locator): Lookup {
+    const { value } = this.read(table, at, Number.POSITIVE_INFINITY);
+    return value === undefined ? ABSENT : { kind: 'found', value };
+  }
+
+  sizeAbove(table: Table, at: Locator, bytesMax: number): number | undefined {
+    const { length = 0 } = this.read(table, at, bytesMax);
+    return length > bytesMax ? length : undefined;
+  }
+
+  put(table: Table, at: Locator, value: Uint8Array): void {
+    this.commits.onWrite(at.prefix);
+    if (this.write(table, at, value) !== undefined) return;
+    this.commits.record[table]++;
+    if (table === 'rows') this.reindex(at);
+  }
+
+  delete(table: Table, at: Locator): void {
+    if (this.read(table, at, 0).length === undefined) return;
+    this.commits.onWrite(at.prefix);
+    this.write(table, at, undefined);
+    this.commits.record[table]--;
+    this.commits.record.deletedEntries++;
+    if (table === 'rows') this.database.delete(taggedKey('names', at.key));
+  }
+
+  scan(table: Table, after: Locator | undefined, limit: number, end = RING_END): readonly Entry[] {
+    return this.scanWithin(table, after, { entries: limit, bytes: Number.POSITIVE_INFINITY, end }).entries;
+  }
+
+  scanWithin(
+    table: Table,
+    after: Locator | undefined,
+    { entries: limit, bytes, end = RING_END }: ScanLimits,
+  ): ScanResult {
+    const entries: Entry[] = [];
+    if (this.count(table) === 0) return { entries, isAll: true };
+    let size = 0;
+    const from = after === undefined ? boundKey(table, 0) : keyAfter(pieceKey(table, after));
+    const isAll = this.database.scan({ from, end: boundKey(table, end) }, (key, first) => {
+      const at = locatorOf(key);
+      if (at === undefined) return true;
+      const value = joinPieces(this.database, table, at, { bytes: first, end: first.length });
+      entries.push({ kind: 'found', at, value });
+      size += value.length;
+      return entries.length < limit && size < bytes;
+    });
+    return { entries, isAll };
+  }
+
+  scanKeys(from: Uint8Array, end: Uint8Array, limit: number, reverse = false): readonly Locator[] {
+    const found: Locator[] = [];
+    const range = { from: taggedKey('names', from), end: taggedKey('names', end), reverse };
+    if (limit > 0)
+      this.database.scan(
+        range,
+        (key, prefix) => found.push({ prefix: prefix.readDoubleBE(), key: untagged(key) }) < limit,
+      );
+    return found;
+  }
+
+  /** A name is committed with its row and has a checksum, so it cannot get lost unnoticed. */
+  isIndexed(): boolean {
+    return true;
+  }
+
+  reindex({ prefix, key }: Locator): void {
+    this.database.put(taggedKey('names', key), bytesOfNumber(prefix));
+  }
+
+  indexIntent({ prefix, key }: Locator, hasIntent: boolean): void {
+    this.commits.onWrite(prefix);
+    if (hasIntent) this.database.put(taggedKey('intents', key), EMPTY);
+    else this.database.delete(taggedKey('intents', key));
+  }
+
+  indexedIntents(): readonly Uint8Array[] {
+    const keys: Uint8Array[] = [];
+    this.database.scan(rangeOf('intents'), (key) => keys.push(untagged(key)) > 0);
+    return keys;
+  }
+
+  count(table: Table): number {
+    return this.commits.record[table];
+  }
+
+  bytes(): number {
+    return this.commits.record.bytes;
+  }
+
+  purge(): void {
+    this.purgeRequests++;
+    Object.assign(this.commits.record, { purgeFrom: 0, staleBytes: 0, deletedEntries: 0 });
+  }
+
+  readMeta(name: string): Uint8Array | undefined {
+    return this.read('meta', metaAt(name), Number.POSITIVE_INFINITY).value;
+  }
+
+  readDerived(name: string): Uint8Array | undefined {
+    return this.readMeta(name);
+  }
+
+  writeMeta(name: string, value: Uint8Array): void {
+    this.write('meta', metaAt(name), value);
+    this.commits.onMetaWrite(name, value);
+  }
+
+  markRecovered(): void {}
+
+  /** A transaction opens at the first write. */
+  begin(): void {}
+
+  commit(): void {
+    this.commits.commit();
+  }
+
+  rollback(): void {
+    this.lastRead = undefined;
+    this.commits.rollback();
+  }
+
+  /** Returns whether the disk accepts a commit of this size. Must not be called inside a commit group. */
+  canWrite(bytes: number): boolean {
+    try {
+      if (!this.commits.makeWritable()) return false;
+      this.writeMeta('room', new Uint8Array(bytes));
+      this.writeMeta('room', EMPTY);
+      this.commit();
+      return true;
+    } catch (error) {
+      this.rollback();
+      if (error instanceof DiskFull) return false;
+      throw error;
+    }
+  }
+
+  /** With `isAsItIs`, it creates and deletes no more files. */
+  close(isAsItIs = false): void {
+    try {
+      this.commits.close(isAsItIs);
+    } catch (error) {
+      // The commits are in the WAL, and the next start flushes them.
+      if (!(error instanceof DiskFull)) throw error;
+    } finally {
+      this.lock.release();
+    }
+  }
+
+  /** Looks an entry up, and loads its value unless that exceeds `bytesMax`. */
+  private read(table: PiecedTable, at: Locator, bytesMax: number): KnownEntry {
+    const key = pieceKey(table, at);
+    if (table === 'hints' && this.count(table) === 0) return { key, length: undefined };
+    const last = this.lastRead;
+    if (last?.key.equals(key) === true && (last.value !== undefined || !isWanted(last.length, bytesMax)))
+      return last;
+    const beganMs = performance.now();
+    const first = this.database.get(key);
+    const length = first && lengthOf(first.bytes);
+    const value =
+      first && isWanted(length, bytesMax) ? joinPieces(this.database, table, at, first) : undefined;
+    this.slowReads.record(beganMs, performance.now(), value?.length ?? 0);
+    this.lastRead = { key, length, value };
+    return this.lastRead;
+  }
+
+  /** Returns the length of the value that it has replaced, if any. */
+  private write(table: PiecedTable, at: Locator, value: Uint8Array | undefined): number | undefined {
+    const old = this.read(table, at, 0).length;
+    this.lastRead = undefined;
+    writePieces(this.database, table, at, value, old ?? 0);
+    const sizeOf = (length: number | undefined) =>
+      length === undefined ? 0 : ENTRY_BYTES + 2 * at.key.length + length;
+    const { record } = this.commits;
+    record.bytes += sizeOf(value?.length) - sizeOf(old);
+    if (table !== 'meta') record.staleBytes += sizeOf(old);
+    this.bytesWritten += 3 * sizeOf(value?.length ?? 0);
+    return old;
+  }
+}
+
+const isWanted = (length: number | undefined, bytesMax: number) => length !== undefined && length <= bytesMax;
+
+const metaAt = (name: string): Locator => ({ prefix: 0, key: Buffer.from(name) });
