@@ -22,13 +22,16 @@ test.each([
   expect(new Set(proxy.seen.map(({ headers }) => headers.authorization))).toEqual(new Set(['Bearer piped']));
 });
 
-test('standard input that gives the token is refused as a value', async () => {
-  const line = `echo piped | "${process.execPath}" "${BIN}" --url ${proxy.url} --token-file /dev/stdin put b k -`;
-  await expect(promisify(execFile)('bash', ['-c', line])).rejects.toMatchObject({
-    code: 2,
-    stderr: expect.stringContaining('both the token and the data'),
-  });
-});
+test.each(['/dev/stdin', '/proc/self/fd/0'])(
+  'stdin cannot give both a value and the token in %s',
+  async (path) => {
+    const line = `echo piped | "${process.execPath}" "${BIN}" --url ${proxy.url} --token-file ${path} put b k -`;
+    await expect(promisify(execFile)('bash', ['-c', line])).rejects.toMatchObject({
+      code: 2,
+      stderr: expect.stringContaining('both the token and the data'),
+    });
+  },
+);
 
 test('an import follows its token file, and keeps the last token while the file is empty', async () => {
   const file = join(temporaryFolder(), 'token');
