@@ -24,7 +24,7 @@ import { fill, keysOf } from '../testing/rows.ts';
 import { SqliteStore } from './sqlite/sqlite-store.ts';
 import { CommitPath } from './sqlite/commit-path.ts';
 import { STORE_FILE } from './sqlite/store-file.ts';
-import { works } from '../testing/sqlite/programs.ts';
+import { works } from '../testing/durable/programs.ts';
 
 const SECRETS = parseSecrets(newSecrets(), 'test');
 const directory = temporaryFolder();

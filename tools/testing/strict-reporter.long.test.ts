@@ -14,7 +14,7 @@ it.each([
     const args = [
       'node_modules/vitest/vitest.mjs',
       'run',
-      'storage/src/sqlite/power-cut.integration.test.ts',
+      'storage/src/engines/durable/power-cut.integration.test.ts',
       'tools/scripts/imports.test.ts',
       '-t',
       title,

@@ -20,7 +20,7 @@ import { locate } from '../core/hints/hint-ledger.ts';
 import { DIGEST_KEY } from '../../testing/one-key.ts';
 import { topologyOf } from '../../testing/ring.ts';
 import { decodeRow, encodeRow, stateFields } from '../core/store/row.ts';
-import { works } from '../../testing/sqlite/programs.ts';
+import { works } from '../../testing/durable/programs.ts';
 import { corruptMarkerPathOf } from '../engines/durable/quarantine.ts';
 import { SQLITE } from '../sqlite/definition.ts';
 import { SqliteStore } from '../sqlite/sqlite-store.ts';

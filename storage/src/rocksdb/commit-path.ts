@@ -1,4 +1,4 @@
-import { closeSync, existsSync, fdatasyncSync, openSync, readdirSync, rmSync } from 'node:fs';
+import { existsSync, rmSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import { MIRRORED_RECORDS, type UnsyncedCommit } from '../core/store/store.ts';
 import { probeFindsNoSpace } from '../engines/durable/disk-space.ts';
@@ -10,6 +10,7 @@ import { type CommitRecord, readCommitRecord, writeCommitRecord } from './commit
 import { Database } from './database.ts';
 import { DiskFull, toStoreError } from './errors.ts';
 import { bytesOfNumber } from './keys.ts';
+import { prepareLogFiles } from './log-files.ts';
 import { Watermark } from './watermark.ts';
 
 /** The mirror's record of the last commit that changed it. Unlike the watermark, it is synced. */
@@ -48,6 +49,7 @@ export class CommitPath {
       this.watermark.read(),
       mirrored === undefined ? 0 : Buffer.from(mirrored, 'base64').readDoubleBE(),
     );
+    if (existsSync(path)) prepareLogFiles(path);
     // Opening for writing would delete what a damaged manifest has lost sight of, which quarantine should keep.
     const isNew = acknowledged === 0 && !existsSync(join(path, 'CURRENT'));
     this.database = new Database(path, cacheKiB, isNew);
@@ -56,7 +58,6 @@ export class CommitPath {
       const { number } = this.committed;
       if (number < acknowledged)
         throw new StoreDamaged(`${path} ends with commit ${number}, but ${acknowledged} was acknowledged`);
-      syncWals(path);
     } catch (error) {
       this.database.close();
       throw error;
@@ -195,18 +196,6 @@ export class CommitPath {
       this.watermark.close();
       this.mirror.close();
       if (!isAsItIs) this.database.close();
-    }
-  }
-}
-
-/** A killed process may have left commits only in the kernel's cache, and they must not be served from there. */
-function syncWals(path: string): void {
-  for (const name of readdirSync(path).filter((each) => each.endsWith('.log'))) {
-    const file = openSync(join(path, name), 'r');
-    try {
-      fdatasyncSync(file);
-    } finally {
-      closeSync(file);
     }
   }
 }

@@ -26,10 +26,13 @@ export function toStoreError(error: unknown): Error {
   });
 }
 
-/** While the store opens, its lock is held, so a file that RocksDB misses is lost. */
+/**
+ * While the store opens, its lock is held, so a file that RocksDB misses is lost. The library also parses an OPTIONS
+ * file, which has no checksum. The watermark has already shown that no later release wrote it.
+ */
 export function toOpenError(error: unknown): Error {
   const text = messageOf(error);
-  return /No such file or directory|NotFound:|does not exist/.test(text)
+  return /No such file or directory|NotFound:|does not exist|column family options(?!.*IO error)/.test(text)
     ? new StoreDamaged(`RocksDB says "${text}"`, { cause: error })
     : toStoreError(error);
 }

@@ -74,15 +74,12 @@ export class StoreDirectory implements StoreSpace {
 
   growthBytes(): number {
     const dataBytes = this.listing.tableBytes + this.store.database.memtableBytes;
-    return Math.max(0, dataBytes + workingBytesFor(dataBytes) - this.ownBytes());
+    const peakBytes = dataBytes + Math.min(dataBytes, COMPACTION_BYTES_MAX) + WORKING_BYTES;
+    return Math.max(0, peakBytes - this.ownBytes());
   }
 
   reusableBytes(): number {
     return 0;
-  }
-
-  compactionBytes(): number {
-    return workingBytesFor(this.listing.tableBytes);
   }
 
   close(): void {
@@ -128,7 +125,5 @@ export class StoreDirectory implements StoreSpace {
     return { names, tableBytes: [...tables.values()].reduce((sum, bytes) => sum + bytes, 0), firstWal };
   }
 }
-
-const workingBytesFor = (dataBytes: number) => WORKING_BYTES + Math.min(dataBytes, COMPACTION_BYTES_MAX);
 
 const fileName = (number: number, kind: string) => `${String(number).padStart(6, '0')}.${kind}`;

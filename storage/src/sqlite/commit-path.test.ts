@@ -3,7 +3,7 @@ import { join } from 'node:path';
 import { must } from '@circlet/shared/assert.ts';
 import { temporaryFolder } from '@circlet/shared/testing/temporary-folder.ts';
 import { afterEach, expect, it, vi } from 'vitest';
-import { locatorOf, storedWrites, valueOf } from '../../testing/sqlite/committer.ts';
+import { locatorOf, storedWrites, valueOf } from '../../testing/durable/committer.ts';
 import { readCommittedWal } from './integrity/wal.ts';
 import { watermarkPathOf } from './integrity/wal-watermark.ts';
 import { SqliteStore } from './sqlite-store.ts';

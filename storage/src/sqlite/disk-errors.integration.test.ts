@@ -2,11 +2,10 @@ import { spawnSync } from 'node:child_process';
 import { mkdirSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { temporaryFolder } from '@circlet/shared/testing/temporary-folder.ts';
-import { cases } from '@circlet/shared/testing/cases.ts';
 import { afterAll, describe, expect, it, vi } from 'vitest';
 import { bytes, everything, got, put, inTransaction } from '../../testing/store-conformance.ts';
-import { ackedIn, locatorOf, storedWrites, valueOf } from '../../testing/sqlite/committer.ts';
-import { COMMITTER, works } from '../../testing/sqlite/programs.ts';
+import { locatorOf, storedWrites, valueOf } from '../../testing/durable/committer.ts';
+import { works } from '../../testing/durable/programs.ts';
 import { isDiskFull, isFatalStoreError } from './errors.ts';
 import { MetaMirror, mirrorPathOf } from '../engines/durable/meta-mirror.ts';
 import { WalWatermark } from './integrity/wal-watermark.ts';
@@ -143,62 +142,6 @@ describe.skipIf(!canMount)('a full disk', () => {
     expect(store.count('hints')).toBe(2);
     expect(got(store, 'hints', locatorOf(0))).toBe('absent');
     store.close();
-  });
-});
-
-describe.skipIf(!works('failing syncs are not tried', 'strace', '-V'))('a sync that fails', () => {
-  // @rule 20
-  it.each([
-    ['blocking', 'EIO'],
-    ['blocking', 'ENOSPC'],
-    ['background', 'EIO'],
-  ])('a %s sync that fails with %s is not acknowledged, and is fatal', (sync, errno) => {
-    const path = join(directory, `${sync}-${errno}`, 's.sqlite');
-    const inject = `inject=fsync,fdatasync:error=${errno}:when=40`;
-    const child = [process.execPath, COMMITTER, path, '0', '100', '4000', sync];
-    const strace = [
-      '-f',
-      '-qq',
-      '-e',
-      'trace=fsync,fdatasync',
-      '-e',
-      inject,
-      '-o',
-      join(directory, 'eio.trace'),
-    ];
-    // strace counts the calls of each thread separately.
-    const env = { ...process.env, UV_THREADPOOL_SIZE: '1' };
-    const { stdout } = spawnSync('strace', [...strace, ...child], { encoding: 'utf8', env });
-    const acked = ackedIn(stdout);
-    expect(stdout).toMatch(/failed fatal=true full=false .*disk I\/O error/);
-    expect(acked.length).toBeGreaterThan(20);
-    expect(acked.length).toBeLessThan(40);
-    const store = open(path);
-    const stored = storedWrites(store, 100);
-    expect(acked.filter((write) => !stored.has(write))).toEqual([]);
-    store.close();
-  });
-});
-
-describe.skipIf(!works('failing writes are not tried', 'strace', '-V'))('a write that fails', () => {
-  it.each([
-    ['EDQUOT', 'counts as a full disk', 'fatal=false full=true'],
-    ['EIO', 'is fatal', 'fatal=true full=false'],
-  ])('a write that fails with %s %s, and loses no acknowledged write', (errno, _, verdict) => {
-    // Try several offsets, so that the database, the WAL and the side files are each the first to fail.
-    for (let from = 200; from < 200 + cases(8); from++) {
-      const path = join(directory, `${errno}-${from}`, 's.sqlite');
-      const inject = `inject=pwrite64:error=${errno}:when=${from}+`;
-      const strace = ['-qq', '-e', 'trace=pwrite64', '-e', inject, '-o', '/dev/null'];
-      const child = [process.execPath, COMMITTER, path, '0', '100'];
-      const { stdout } = spawnSync('strace', [...strace, ...child], { encoding: 'utf8' });
-      expect(stdout).toContain(`failed ${verdict}`);
-      const store = open(path);
-      const stored = storedWrites(store, 100);
-      expect(ackedIn(stdout).length).toBeGreaterThan(5);
-      expect(ackedIn(stdout).filter((write) => !stored.has(write))).toEqual([]);
-      store.close();
-    }
   });
 });
 

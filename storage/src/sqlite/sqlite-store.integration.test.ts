@@ -1,4 +1,3 @@
-import { spawnSync } from 'node:child_process';
 import { mkdirSync, readFileSync, statSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { DatabaseSync } from 'node:sqlite';
@@ -11,7 +10,6 @@ import { Trees } from '../core/anti-entropy/trees.ts';
 import { at, bytes, conforms, everything, got, put, inTransaction } from '../../testing/store-conformance.ts';
 import type { Locator, Store, Table } from '../core/store/store.ts';
 import { connectionOf } from '../../testing/sqlite/connection.ts';
-import { COMMITTER } from '../../testing/sqlite/programs.ts';
 import { StoreUnusable } from '../engines/errors.ts';
 import { isFatalStoreError } from './errors.ts';
 import { SqliteStore } from './sqlite-store.ts';
@@ -375,16 +373,5 @@ describe('opening a store twice', () => {
     const next = open(path);
     expect(got(next, 'rows', at(1))).toBe('value');
     next.close();
-  });
-
-  it('a second open from another process is refused', () => {
-    const path = freshPath();
-    const first = open(path);
-    const second = spawnSync(process.execPath, [COMMITTER, path, '0', '1'], { encoding: 'utf8' });
-    expect(second.status).not.toBe(0);
-    expect(second.stderr).toContain(IN_USE);
-    expect(second.stdout).toBe('');
-    expect(everything(first, 'rows', 10)).toEqual([]);
-    first.close();
   });
 });

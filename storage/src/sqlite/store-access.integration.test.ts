@@ -3,7 +3,7 @@ import { appendFileSync, chmodSync } from 'node:fs';
 import { join } from 'node:path';
 import { temporaryFolder } from '@circlet/shared/testing/temporary-folder.ts';
 import { expect, it, onTestFinished } from 'vitest';
-import { COMMITTER, works } from '../../testing/sqlite/programs.ts';
+import { COMMITTER, works } from '../../testing/durable/programs.ts';
 import { Directory } from '../backup/repository/directory.ts';
 import { restoreBackup } from '../backup/restore-backup.ts';
 import { SQLITE } from './definition.ts';

@@ -10,7 +10,6 @@ export function spaceOf(store: SqliteStore, path: string): StoreSpace {
     ownBytes: () => sizeOf(path) + walBytes(),
     growthBytes: () => size.fileBytes - sizeOf(path),
     reusableBytes: () => size.fileBytes - store.bytes(),
-    compactionBytes: () => 0,
     wal: { bytes: walBytes, checkpoint: () => commits.checkpoint(), empty: () => commits.emptyWal() },
     setSpaceNeeded: (isNeeded) => {
       size.isSpaceNeeded = isNeeded;

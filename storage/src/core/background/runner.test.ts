@@ -151,3 +151,29 @@ it.each(['sweep', 'hint_merge'] as const)(
     expect(run([name], { perSecond: 2_000, rowBytes: 2_000 }).rowsPerSecond).toBeGreaterThan(1_000);
   },
 );
+
+it('in a write stall, a writing job waits for its end, and a reading job goes on', () => {
+  let isStalled = true;
+  const runner = new Runner(JOBS, NO_LIMITS, {
+    iops: 3_000,
+    reads: () => 0,
+    writes: () => 0,
+    isStalled: () => isStalled,
+  });
+  const ran: JobName[] = [];
+  let cycle: Cycle = { now: { monoMs: 0, wallMs: 0 }, effects: [] };
+  for (const name of ['transfer', 'scrub'] as const) runner.submit(cycle, name, () => void ran.push(name));
+  const fireTimers = () => {
+    for (let i = 0; i < 5; i++) {
+      const timer = cycle.effects.findLast((effect) => effect.kind === 'schedule');
+      if (timer?.timer.kind !== 'job') return;
+      cycle = { now: { monoMs: cycle.now.monoMs + timer.afterMs, wallMs: 0 }, effects: [] };
+      runner.onTimer(cycle, timer.timer.id);
+    }
+  };
+  fireTimers();
+  expect(ran).toEqual(['scrub']);
+  isStalled = false;
+  fireTimers();
+  expect(ran).toEqual(['scrub', 'transfer']);
+});

@@ -1,7 +1,7 @@
 import { must } from '@circlet/shared/assert.ts';
 import { emptyState } from '@circlet/shared/causality/key-state.ts';
 import { Ring } from '@circlet/shared/ring/topology.ts';
-import { expect, it } from 'vitest';
+import { expect, it, vi } from 'vitest';
 import { locate } from '../hints/hint-ledger.ts';
 import { MemoryStore } from '../store/memory-store.ts';
 import { DIGEST_KEY } from '../../../testing/one-key.ts';
@@ -27,8 +27,8 @@ it('a node prunes only the vnodes of the last round, since it may have restored 
   expect(isPruned(5)).toBe(false);
 });
 
-it('a pass goes on after a restart, unless a later round has ended', () => {
-  const store = new MemoryStore();
+it('a pass goes on after a restart, unless a later round has ended, and asks for a purge at its end', () => {
+  const store = Object.assign(new MemoryStore(), { purge: vi.fn<() => void>() });
   fill(store, keysOf(12_000));
   const rowsReadAfterStart = (reapEpoch: number) => {
     const topology = topologyOf(['a', 'b', 'c'], 10);
@@ -39,7 +39,9 @@ it('a pass goes on after a restart, unless a later round has ended', () => {
   };
   expect(rowsReadAfterStart(5)).toBe(11_000);
   expect(rowsReadAfterStart(9)).toBe(11_000);
+  expect(store.purge).not.toHaveBeenCalled();
   // The last position is read again, because it may hold further rows.
   expect(rowsReadAfterStart(9)).toBe(1_001);
   expect(rowsReadAfterStart(9)).toBeUndefined();
+  expect(store.purge).toHaveBeenCalledOnce();
 });

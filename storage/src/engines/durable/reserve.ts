@@ -24,8 +24,6 @@ export interface StoreSpace {
   growthBytes(): number;
   /** The space in the files that new rows can use. */
   reusableBytes(): number;
-  /** The part of `growthBytes` without which deletes would free nothing. The ballast holds it too. */
-  compactionBytes(): number;
   /** Absent if commits never reuse the space of the WAL. */
   readonly wal?: ReusedWal;
   /** Tells the store whether the volume needs its reusable space. */
@@ -103,8 +101,7 @@ export class Reserve {
     this.bytes = reserveOf(Math.min(volume().totalBytes, this.quotaBytes));
     const spare = this.spareBytes(volume());
     // A checkpoint can add the whole WAL to the file, and until it succeeds the WAL only grows.
-    const needed = Math.min(this.walBytes + 2 * MIB, this.bytes) + space.compactionBytes();
-    const wanted = Math.min(needed, spare - this.bytes / 2);
+    const wanted = Math.min(this.walBytes + 2 * MIB, this.bytes, spare - this.bytes / 2);
     ballast.resize(STEP_BYTES * Math.max(0, Math.floor(wanted / STEP_BYTES)));
     if (space.wal !== undefined && spare < 2 * this.bytes) this.limitWal(space.wal, spare);
 

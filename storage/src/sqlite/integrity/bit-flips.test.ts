@@ -4,7 +4,7 @@ import { Prng } from '@circlet/shared/prng.ts';
 import { temporaryFolder } from '@circlet/shared/testing/temporary-folder.ts';
 import { cases } from '@circlet/shared/testing/cases.ts';
 import { describe, expect, it } from 'vitest';
-import { locatorOf, valueOf } from '../../../testing/sqlite/committer.ts';
+import { locatorOf, valueOf } from '../../../testing/durable/committer.ts';
 import { isFatalStoreError } from '../errors.ts';
 import { SqliteStore } from '../sqlite-store.ts';
 

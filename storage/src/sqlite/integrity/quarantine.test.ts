@@ -3,7 +3,7 @@ import { join } from 'node:path';
 import { DatabaseSync } from 'node:sqlite';
 import { temporaryFolder } from '@circlet/shared/testing/temporary-folder.ts';
 import { expect, it } from 'vitest';
-import { locatorOf } from '../../../testing/sqlite/committer.ts';
+import { locatorOf } from '../../../testing/durable/committer.ts';
 import { openOrQuarantine, markIfCorrupt } from '../../engines/durable/quarantine.ts';
 import { StoreDamaged, StoreUnusable } from '../../engines/errors.ts';
 import { SQLITE } from '../definition.ts';

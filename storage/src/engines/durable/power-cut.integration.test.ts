@@ -1,18 +1,19 @@
 import { join } from 'node:path';
+import { must } from '@circlet/shared/assert.ts';
 import { Prng } from '@circlet/shared/prng.ts';
 import { temporaryFolder } from '@circlet/shared/testing/temporary-folder.ts';
 import { cases } from '@circlet/shared/testing/cases.ts';
 import { describe, expect, it } from 'vitest';
-import { storedWrites } from '../../testing/sqlite/committer.ts';
+import { storedWrites } from '../../../testing/durable/committer.ts';
 import {
   afterCut,
   joinSplitCalls,
   type TracedCall,
   restore,
   traced,
-} from '../../testing/sqlite/power-cut.ts';
-import { works } from '../../testing/sqlite/programs.ts';
-import { SqliteStore } from './sqlite-store.ts';
+} from '../../../testing/durable/power-cut.ts';
+import { works } from '../../../testing/durable/programs.ts';
+import { ENGINES, type TestedEngine } from '../../../testing/durable/engines.ts';
 
 const WRITES = 120;
 
@@ -31,24 +32,27 @@ interface PowerCutResults {
   readonly unusable: readonly string[];
 }
 
-/** Cuts the power at random calls after the one at `first`, which is the first acknowledgement by default. */
+/** Cuts the power after random ones of the calls that `isTried` selects, from the first acknowledgement on. */
 function simulatePowerCuts(
+  { file, open }: TestedEngine,
   calls: readonly TracedCall[],
   images: number,
   seed: number,
-  first = calls.findIndex(isAck),
+  isTried: (call: TracedCall, index: number) => boolean = () => true,
 ): PowerCutResults {
   const prng = new Prng(seed);
+  const first = calls.findIndex(isAck);
+  const cuts = calls.flatMap((call, i) => (i >= first && isTried(call, i) ? [i + 1] : []));
   const unusable: string[] = [];
   let withLoss = 0;
   let mayHaveLostCommits = 0;
   for (let i = 0; i < images; i++) {
-    const cut = first + 1 + Math.floor(prng.next() * (calls.length - first));
+    const cut = must(cuts[Math.floor(prng.next() * cuts.length)], 'a call is selected');
     const data = join(directory, 'image');
     restore(data, afterCut(calls, cut, prng));
     const acked = calls.slice(0, cut).flatMap((call) => (call.kind === 'ack' ? [call.write] : []));
     try {
-      const store = new SqliteStore({ path: join(data, 's.sqlite'), cacheKiB: 1024 });
+      const store = open(join(data, file));
       const stored = storedWrites(store, WRITES);
       if (store.mayHaveLostCommits) mayHaveLostCommits++;
       store.close();
@@ -60,32 +64,45 @@ function simulatePowerCuts(
   return { images, withLoss, mayHaveLostCommits, unusable };
 }
 
-describe.skipIf(!works('power cuts are not simulated', 'strace', '-V'))('a power cut', () => {
+const canTrace = works('power cuts are not simulated', 'strace', '-V');
+
+describe.skipIf(!canTrace).each(ENGINES)('a power cut under $name', (engine) => {
+  const folder = (name: string) => join(directory, engine.name, name);
+
   it.each([
     ['blocking', cases(600)],
     ['background', cases(200)],
   ] as const)(
     'a power cut at any moment neither loses nor corrupts a write acknowledged after a %s sync',
     (sync, images) => {
-      const calls = traced(join(directory, sync), WRITES, sync);
+      const calls = traced(folder(sync), engine.file, WRITES, sync);
       expect(calls.filter(isAck)).toHaveLength(WRITES);
-      expect(simulatePowerCuts(calls, images, 1)).toEqual({ images, ...INTACT });
+      expect(simulatePowerCuts(engine, calls, images, 1)).toEqual({ images, ...INTACT });
     },
   );
 
-  it('a power cut loses no write and no name while runs of names are merged, or applied by a clean stop', () => {
-    const calls = traced(join(directory, 'merging'), WRITES, 'background', 'merging');
+  it('a power cut loses no write and no name while the store merges its parts, or stops cleanly', () => {
+    const calls = traced(folder('merging'), engine.file, WRITES, 'background', 'merging');
     expect(calls.filter(isAck)).toHaveLength(WRITES);
-    expect(calls.some((call) => call.kind === 'write' && call.bytes.includes('TABLE name_runs'))).toBe(true);
+    expect(
+      calls.some(
+        (call) =>
+          call.kind === 'write' && (call.bytes.includes('TABLE name_runs') || call.file.endsWith('.sst')),
+      ),
+    ).toBe(true);
     const images = cases(200);
-    expect(simulatePowerCuts(calls, images, 3)).toEqual({ images, ...INTACT });
-    const inStop = simulatePowerCuts(calls, images / 2, 4, calls.findLastIndex(isAck));
+    expect(simulatePowerCuts(engine, calls, images, 3)).toEqual({ images, ...INTACT });
+    // A torn write is most likely to do harm in the files that describe the others.
+    const isTorn = (call: TracedCall) => call.kind === 'write' && /MANIFEST|log-end/.test(call.file);
+    expect(simulatePowerCuts(engine, calls, images, 5, isTorn)).toEqual({ images, ...INTACT });
+    const lastAck = calls.findLastIndex(isAck);
+    const inStop = simulatePowerCuts(engine, calls, images / 2, 4, (_, i) => i >= lastAck);
     expect(inStop).toEqual({ images: images / 2, ...INTACT });
   });
 
   it('negative control: a power cut loses acknowledged writes that were not synced', () => {
-    const calls = traced(join(directory, 'never'), WRITES, 'never');
-    const found = simulatePowerCuts(calls, cases(60), 2);
+    const calls = traced(folder('never'), engine.file, WRITES, 'never');
+    const found = simulatePowerCuts(engine, calls, cases(60), 2, isAck);
     expect(found.withLoss).toBeGreaterThan(cases(20));
   });
 });

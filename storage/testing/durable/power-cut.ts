@@ -1,6 +1,6 @@
 import { spawnSync } from 'node:child_process';
 import { mkdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
-import { join } from 'node:path';
+import { dirname, join } from 'node:path';
 import type { Prng } from '@circlet/shared/prng.ts';
 import type { Layout, SyncMode } from './committer.ts';
 import { COMMITTER } from './programs.ts';
@@ -14,6 +14,7 @@ export type TracedCall = FileCall | { readonly kind: 'ack'; readonly write: numb
 
 type FileCall = { readonly file: string } & (
   | { readonly kind: 'write'; readonly offset: number; readonly bytes: Buffer }
+  | { readonly kind: 'rename'; readonly to: string }
   | { readonly kind: 'truncate'; readonly size: number }
   | { readonly kind: 'sync' }
   | { readonly kind: 'unlink' }
@@ -27,6 +28,7 @@ const SECTOR = 512;
  */
 export function traced(
   directory: string,
+  store: string,
   count: number,
   sync: SyncMode,
   layout: Layout = 'usual',
@@ -34,12 +36,14 @@ export function traced(
   mkdirSync(directory, { recursive: true });
   const log = join(directory, 'trace');
   const data = join(directory, 'data');
-  const calls = 'trace=pwrite64,write,fsync,fdatasync,ftruncate,unlink';
+  const calls = 'trace=pwrite64,write,fsync,fdatasync,ftruncate,unlink,rename';
   const strace = ['-f', '-qq', '-y', '-xx', '-s', '100000', '-e', calls, '-o', log];
-  const child = [process.execPath, COMMITTER, join(data, 's.sqlite'), '0', String(count), '40', sync, layout];
+  const child = [process.execPath, COMMITTER, join(data, store), '0', String(count), '40', sync, layout];
   const { status, stderr } = spawnSync('strace', [...strace, ...child], { encoding: 'utf8' });
   if (status !== 0) throw new Error(`the traced process failed: ${stderr}`);
-  return joinSplitCalls(readFileSync(log, 'latin1').split('\n')).flatMap((line) => parse(line, `${data}/`));
+  const sizes = new Map<string, number>();
+  const lines = joinSplitCalls(readFileSync(log, 'latin1').split('\n'));
+  return lines.flatMap((line) => parse(line, `${data}/`, sizes));
 }
 
 /** strace splits a call over two lines when another thread makes one meanwhile. It counts where it ends. */
@@ -60,11 +64,16 @@ const FD = String.raw`\d+<([^>]*)>`;
 const BYTES = String.raw`"((?:\\x[0-9a-f]{2})*)"`;
 const WRITE = new RegExp(String.raw`^\d+ +pwrite64\(${FD}, ${BYTES}, \d+, (\d+)\)`);
 const PRINT = new RegExp(String.raw`^\d+ +write\(1<[^>]*>, ${BYTES}`);
+const APPEND = new RegExp(String.raw`^\d+ +write\(${FD}, ${BYTES}, \d+\)`);
+const RENAME = new RegExp(String.raw`^\d+ +rename\(${BYTES}, ${BYTES}\) += 0`);
 const SYNC = new RegExp(String.raw`^\d+ +f(?:data)?sync\(${FD}\) += 0`);
 const TRUNCATE = new RegExp(String.raw`^\d+ +ftruncate\(${FD}, (\d+)\)`);
 const UNLINK = new RegExp(String.raw`^\d+ +unlink\(${BYTES}\)`);
 
-function parse(line: string, directory: string): readonly TracedCall[] {
+/** `sizes` has the bytes appended to each file so far. */
+function parse(line: string, directory: string, sizes: Map<string, number>): readonly TracedCall[] {
+  const append = APPEND.exec(line);
+  const rename = RENAME.exec(line);
   const write = WRITE.exec(line);
   const print = PRINT.exec(line);
   const sync = SYNC.exec(line);
@@ -76,6 +85,13 @@ function parse(line: string, directory: string): readonly TracedCall[] {
   } else if (print !== null) {
     const acked = /^acked (\d+)\n$/.exec(textOf(print[1]));
     return acked === null ? [] : [{ kind: 'ack', write: Number(acked[1]) }];
+  } else if (append !== null) {
+    const [file, bytes] = [textOf(append[1]), unhex(append[2])];
+    call = { kind: 'write', file, offset: sizes.get(file) ?? 0, bytes };
+    sizes.set(file, call.offset + bytes.length);
+  } else if (rename !== null) {
+    call = { kind: 'rename', file: textOf(rename[1]), to: textOf(rename[2]).slice(directory.length) };
+    sizes.delete(call.file);
   } else if (sync !== null) {
     call = { kind: 'sync', file: textOf(sync[1]) };
   } else if (truncate !== null) {
@@ -111,6 +127,11 @@ export function afterCut(calls: readonly TracedCall[], cut: number, prng: Prng):
       return;
     }
     const image = files.get(call.file) ?? { bytes: Buffer.alloc(0), size: 0 };
+    if (call.kind === 'rename') {
+      files.delete(call.file);
+      files.set(call.to, image);
+      return;
+    }
     files.set(call.file, image);
     const isSynced = i < (lastSync.get(call.file) ?? -1);
     const luck = isSynced ? 0 : prng.next();
@@ -147,5 +168,8 @@ function resize(image: Image, size: number): void {
 export function restore(directory: string, files: ReadonlyMap<string, Buffer>): void {
   rmSync(directory, { recursive: true, force: true });
   mkdirSync(directory, { recursive: true });
-  for (const [name, bytes] of files) writeFileSync(join(directory, name), bytes);
+  for (const [name, bytes] of files) {
+    mkdirSync(dirname(join(directory, name)), { recursive: true });
+    writeFileSync(join(directory, name), bytes);
+  }
 }

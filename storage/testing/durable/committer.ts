@@ -1,6 +1,8 @@
 import { writeSync } from 'node:fs';
 import { fullKey } from '@circlet/shared/ring/key.ts';
-import { type Locator, RING_END } from '../../src/core/store/store.ts';
+import { type Locator, RING_END, type Store } from '../../src/core/store/store.ts';
+import type { Commits } from '../../src/engines/durable/disk-guard.ts';
+import { DiskFull } from '../../src/rocksdb/errors.ts';
 import { isDiskFull, isFatalStoreError } from '../../src/sqlite/errors.ts';
 import { SqliteStore } from '../../src/sqlite/sqlite-store.ts';
 
@@ -12,7 +14,8 @@ import { SqliteStore } from '../../src/sqlite/sqlite-store.ts';
  *
  * It prints "acked I" once write I is committed, when a node would acknowledge it. SYNC is `blocking`
  * (the default), `background`, or `never`, which simulates a store that is not durable. LAYOUT is `usual`
- * (the default) or `merging`, which merges runs of names all the time and ends with a clean stop.
+ * (the default) or `merging`, which merges SQLite's runs of names or RocksDB's tables all the time, and ends with a
+ * clean stop. A FILE that ends in `.rocksdb` is a store of that engine.
  */
 export function locatorOf(i: number): Locator {
   const key = fullKey(Uint8Array.of(98), new TextEncoder().encode(`key ${i}`));
@@ -26,14 +29,16 @@ export function valueOf(i: number): Uint8Array {
 }
 
 /** Returns which of the first `count` writes are in the store. Throws on a corrupt or wrong value. */
-export function storedWrites(store: SqliteStore, count: number): ReadonlySet<number> {
+export function storedWrites(store: Store, count: number): ReadonlySet<number> {
   const stored = new Set<number>();
   for (let i = 0; i < count; i++) {
     const found = store.get('rows', locatorOf(i));
     if (found.kind === 'absent') continue;
     if (found.kind === 'corrupt' || Buffer.compare(found.value, valueOf(i)) !== 0)
       throw new Error(`write ${i} is corrupt`);
-    if (!store.isIndexed(locatorOf(i))) throw new Error(`write ${i} has no name`);
+    const { key } = locatorOf(i);
+    if (store.scanKeys(key, Uint8Array.of(...key, 0), 1).length === 0)
+      throw new Error(`write ${i} has no name`);
     stored.add(i);
   }
   return stored;
@@ -43,7 +48,28 @@ export function ackedIn(output: string): readonly number[] {
   return [...output.matchAll(/acked (\d+)\n/g)].map((match) => Number(match[1]));
 }
 
-async function commit(store: SqliteStore, sync: string): Promise<void> {
+type CommittingStore = Store & { readonly commits: Commits };
+
+/** `afterWrite` starts the work that the layout asks for, and `idle` waits for it. */
+async function open(path: string, checkpointFrames: number, isMerging: boolean) {
+  let merge: Promise<void> = Promise.resolve();
+  const idle = () => merge;
+  if (!path.endsWith('.rocksdb')) {
+    const runSizes = isMerging && { runSizes: { first: 2, fanout: 2, step: 2 } };
+    const store = new SqliteStore({ path, cacheKiB: 1024, checkpointFrames, ...runSizes });
+    return { store, afterWrite: () => undefined, idle };
+  }
+  const { RocksStore } = await import('../../src/rocksdb/rocks-store.ts');
+  const store = new RocksStore({ path, cacheKiB: 1024 });
+  const afterWrite = async (i: number) => {
+    if (!isMerging || i % 10 !== 0) return;
+    await merge;
+    merge = store.database.compact({ from: Buffer.of(0), end: Buffer.of(255) });
+  };
+  return { store, afterWrite, idle };
+}
+
+async function commit(store: CommittingStore, sync: string): Promise<void> {
   if (sync === 'blocking') {
     store.commit();
     return;
@@ -60,21 +86,21 @@ export type Layout = 'usual' | 'merging';
 if (import.meta.main) {
   const [path = '', first = '0', count = '0', checkpointFrames = '4000', sync = 'blocking', layout] =
     process.argv.slice(2);
-  const store = new SqliteStore({
-    path,
-    cacheKiB: 1024,
-    checkpointFrames: Number(checkpointFrames),
-    ...(layout === 'merging' && { runSizes: { first: 2, fanout: 2, step: 2 } }),
-  });
+  const { store, afterWrite, idle } = await open(path, Number(checkpointFrames), layout === 'merging');
   try {
     for (let i = Number(first); i < Number(first) + Number(count); i++) {
       store.begin();
       store.put('rows', locatorOf(i), valueOf(i));
       await commit(store, sync);
       writeSync(1, `acked ${i}\n`);
+      await afterWrite(i);
     }
+    await idle();
     if (layout === 'merging') store.close();
   } catch (error) {
-    writeSync(1, `failed fatal=${isFatalStoreError(error)} full=${isDiskFull(error)} ${String(error)}\n`);
+    const isFull = isDiskFull(error) || error instanceof DiskFull;
+    writeSync(1, `failed fatal=${isFatalStoreError(error)} full=${isFull} ${String(error)}\n`);
   }
+  // A natural exit would flush RocksDB.
+  process.exit();
 }

@@ -3,21 +3,21 @@ import { execFileSync } from 'node:child_process';
 import { appendFileSync, mkdirSync, rmSync, statfsSync } from 'node:fs';
 import { join } from 'node:path';
 import { temporaryFolder } from '@circlet/shared/testing/temporary-folder.ts';
-import { afterEach, beforeEach, describe, expect, it, vi } from 'vitest';
-import { works } from '../../testing/sqlite/programs.ts';
-import { bytes, inTransaction } from '../../testing/store-conformance.ts';
-import { RING_END } from '../core/store/store.ts';
-import type { Engine } from '../engines/engine.ts';
-import { sqliteEngine } from './sqlite-engine.ts';
-import { HostSlices } from '../engines/host-slices.ts';
-import { Reserve } from '../engines/durable/reserve.ts';
-import { SqliteStore } from './sqlite-store.ts';
-import { spaceOf } from './store-space.ts';
+import { afterEach, beforeEach, describe, expect, it, onTestFinished, vi } from 'vitest';
+import { works } from '../../../testing/durable/programs.ts';
+import { bytes, inTransaction } from '../../../testing/store-conformance.ts';
+import { ENGINES } from '../../../testing/durable/engines.ts';
+import { RING_END } from '../../core/store/store.ts';
+import { SqliteStore } from '../../sqlite/sqlite-store.ts';
+import { spaceOf } from '../../sqlite/store-space.ts';
+import type { Engine } from '../engine.ts';
+import { HostSlices } from '../host-slices.ts';
+import { Reserve } from './reserve.ts';
 
 const volume = join(temporaryFolder(), 'volume');
 mkdirSync(volume);
-const MOUNT = ['-t', 'tmpfs', '-o', 'size=8m', 'tmpfs', volume];
-const canMount = works('the reserve is not tried', 'mount', ...MOUNT);
+const mountOf = (mib: number) => ['-t', 'tmpfs', '-o', `size=${mib}m`, 'tmpfs', volume];
+const canMount = works('the reserve is not tried', 'mount', ...mountOf(8));
 if (canMount) execFileSync('umount', [volume]);
 
 const TOMBSTONE_BYTES = 120;
@@ -28,12 +28,23 @@ function addForeignFile(): void {
   appendFileSync(join(volume, 'foreign'), new Uint8Array(bavail * bsize));
 }
 
-describe.skipIf(!canMount)('the reserve of a volume', () => {
+/** Runs the engine's timers until the check passes. Its compactions take real time. */
+async function eventually(check: () => void): Promise<void> {
+  const step = async () => {
+    await vi.advanceTimersByTimeAsync(1_000);
+    check();
+  };
+  await vi.waitFor(step, { interval: 5, timeout: 60_000 });
+}
+
+describe.skipIf(!canMount).each(ENGINES)('the reserve of a volume under $name', (tested) => {
+  // Each volume has room for about 6 MiB of rows.
+  const volumeMib = tested.name === 'sqlite' ? 8 : 160;
   let engine: Engine;
   let events: string[];
 
   function start(): void {
-    engine = sqliteEngine({ dataDir: volume, cacheKiB: 1024 })(({ event }) => events.push(event));
+    engine = tested.start(volume, events);
     const slices = new HostSlices((name) => slices.grant(name, { rows: 256, bytes: 2 ** 20 }));
     engine.startMaintenance(slices, (error) => events.push(String(error)));
   }
@@ -52,7 +63,7 @@ describe.skipIf(!canMount)('the reserve of a volume', () => {
   const hasRoom = () => engine.store.hasRoomFor('values');
 
   beforeEach(() => {
-    execFileSync('mount', MOUNT);
+    execFileSync('mount', mountOf(volumeMib));
     vi.useFakeTimers({ toFake: ['setInterval', 'clearInterval'] });
     events = [];
     start();
@@ -73,7 +84,7 @@ describe.skipIf(!canMount)('the reserve of a volume', () => {
         expect(engine.store.hasRoomFor('deletes')).toBe(true);
         first = write(first, TOMBSTONE_BYTES, (i) => i < end);
         await vi.advanceTimersByTimeAsync(20_000);
-        expect(events.at(-1)).toBe('disk_has_room');
+        await eventually(() => expect(events.at(-1)).toBe('disk_has_room'));
         expect(
           engine.store.scan('rows', undefined, end + 1).filter(({ kind }) => kind === 'found'),
         ).toHaveLength(end);
@@ -82,6 +93,26 @@ describe.skipIf(!canMount)('the reserve of a volume', () => {
   );
 
   it.each(['running', 'stopped'])(
+    'a store whose volume another program has filled while it was %s keeps its rows, and writes again when there is room',
+    async (state) => {
+      write(0, 20_000, (i) => i < 100);
+      if (state === 'stopped') engine.close();
+      addForeignFile();
+      if (state === 'stopped') start();
+      for (let i = 0; i < 6; i++) {
+        await vi.advanceTimersByTimeAsync(1_000);
+        addForeignFile();
+      }
+      expect(events).toEqual(['disk_full']);
+      expect(engine.store.scan('rows', undefined, 200)).toHaveLength(100);
+      rmSync(join(volume, 'foreign'));
+      await eventually(() => expect(hasRoom()).toBe(true));
+      expect(write(100, 20_000, hasRoom)).toBeGreaterThan(150);
+    },
+  );
+
+  // A compaction needs free space, so RocksDB frees nothing until that program gives some back.
+  it.each(tested.name === 'sqlite' ? ['running', 'stopped'] : [])(
     'a store frees its rows after another program has filled the volume while it was %s',
     async (state) => {
       write(0, 20_000, (i) => i < 200);
@@ -99,13 +130,13 @@ describe.skipIf(!canMount)('the reserve of a volume', () => {
     },
   );
 
-  it('a store whose commit found no space takes deletes again by itself, and values when the space is back', async () => {
+  it('a store whose commit found no space takes values again when the space is back', async () => {
     write(0, 20_000, (i) => i < 100);
     addForeignFile();
     engine.store.begin();
     expect(() => {
       try {
-        write(100, 1_000_000, (i) => i < 110);
+        write(100, 1_000_000, (i) => i < 130);
       } catch (error) {
         engine.isFatal(error);
         throw error;
@@ -114,13 +145,23 @@ describe.skipIf(!canMount)('the reserve of a volume', () => {
     engine.store.rollback();
     expect(engine.store.readOnly).toBe(true);
     await vi.advanceTimersByTimeAsync(5_000);
-    expect(engine.store.hasRoomFor('deletes')).toBe(true);
+    if (tested.name === 'sqlite') expect(engine.store.hasRoomFor('deletes')).toBe(true);
     rmSync(join(volume, 'foreign'));
-    await vi.advanceTimersByTimeAsync(1_000);
-    expect(hasRoom()).toBe(true);
+    await eventually(() => expect(hasRoom()).toBe(true));
+    write(200, 20_000, (i) => i < 201);
+    engine.close();
+    start();
+    expect(engine.store.get('rows', at(99)).kind).toBe('found');
+    expect(engine.store.get('rows', at(200)).kind).toBe('found');
+    expect(events).not.toContain('store_set_aside');
   });
+});
 
-  it('a store learns of a quota from a failed write, and forgets it when it is raised', () => {
+it.skipIf(!canMount)(
+  'a store learns of a quota from a failed write, and forgets it when it is raised',
+  () => {
+    execFileSync('mount', mountOf(8));
+    onTestFinished(() => void execFileSync('umount', ['--lazy', volume]));
     const path = join(volume, 'quota.sqlite');
     const store = new SqliteStore({ path, cacheKiB: 1024, checkpointFrames: 32 });
     const reserve = new Reserve(store, spaceOf(store, path), path);
@@ -146,5 +187,5 @@ describe.skipIf(!canMount)('the reserve of a volume', () => {
     expect(reserve.isFull).toBe(false);
     reserve.close();
     store.close();
-  });
-});
+  },
+);

@@ -1,0 +1,51 @@
+import { closeSync, fdatasyncSync, ftruncateSync, openSync, readdirSync, readSync } from 'node:fs';
+import { join } from 'node:path';
+import crc32c from 'crc-32/crc32c.js';
+import { StoreDamaged } from '../engines/errors.ts';
+
+/** RocksDB's WALs and manifests are blocks of records. A record has a checksum, a length, a type and its payload. */
+const BLOCK_BYTES = 32 * 1024;
+const [LENGTH_AT, TYPE_AT, HEADER_BYTES] = [4, 6, 7];
+const TYPE_MAX = 4;
+
+/**
+ * Gets a store's WALs and manifests ready for RocksDB, which refuses a manifest whose last write a power cut has torn,
+ * and loops for ever on a record of the wrong type. Whether an acknowledged commit is lost is checked after opening.
+ */
+export function prepareLogFiles(storePath: string): void {
+  for (const name of readdirSync(storePath).filter((each) => /^(?:\d+\.log|MANIFEST-\d+)$/.test(each))) {
+    const path = join(storePath, name);
+    const file = openSync(path, 'r+');
+    try {
+      // A killed process may have left commits only in the kernel's cache, and they must not be served from there.
+      fdatasyncSync(file);
+      const bad = firstBadRecord(file);
+      if (bad === undefined) continue;
+      // A torn write leaves the type as it was, or zero.
+      if (bad.type > TYPE_MAX) throw new StoreDamaged(`${path} is damaged at byte ${bad.offset}`);
+      if (name.startsWith('MANIFEST')) ftruncateSync(file, bad.offset);
+    } finally {
+      closeSync(file);
+    }
+  }
+}
+
+function firstBadRecord(file: number): { readonly offset: number; readonly type: number } | undefined {
+  const buffer = Buffer.allocUnsafe(BLOCK_BYTES);
+  for (let offset = 0; ; offset += BLOCK_BYTES) {
+    const block = buffer.subarray(0, readSync(file, buffer, 0, BLOCK_BYTES, offset));
+    for (let at = 0; at + HEADER_BYTES <= block.length; ) {
+      const end = at + HEADER_BYTES + block.readUInt16LE(at + LENGTH_AT);
+      if (end > block.length || checksumOf(block.subarray(at + TYPE_AT, end)) !== block.readUInt32LE(at))
+        return { offset: offset + at, type: block.readUInt8(at + TYPE_AT) };
+      at = end;
+    }
+    if (block.length < BLOCK_BYTES) return undefined;
+  }
+}
+
+/** RocksDB stores a CRC-32C rotated, and with a constant added. */
+function checksumOf(bytes: Uint8Array): number {
+  const crc = crc32c.buf(bytes);
+  return (((crc >>> 15) | (crc << 17)) + 0xa282ead8) >>> 0;
+}
