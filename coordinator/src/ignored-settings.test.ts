@@ -11,6 +11,7 @@ const WITH_ISSUER = {
 
 it.each([
   [{}, []],
+  [{ CIRCLET_ENGINE: 'rocksdb' }, []],
   [{ CIRCLET_REPLICAS: '3', CIRCLET_URL: 'http://x' }, []],
   [{ CIRCLET_REQUEST_MAX: '5', CIRCLET_CACHE_KIB: '2048' }, ['CIRCLET_REQUEST_MAX', 'CIRCLET_CACHE_KIB']],
   [{ CIRCLET_OIDC_ISSUER: 'https://x' }, ['CIRCLET_OIDC_ISSUER']],

@@ -14,9 +14,10 @@ export function ignoredAtStart(
   given: Given<typeof coordinatorOptions>,
   env: Environment,
 ): readonly Ignored[] {
-  // The manifests give the options of a founding and a restore to both roles, in one ConfigMap.
+  // The manifests give the engine and the options of a founding and a restore to both roles, in one ConfigMap.
   const known = [
     ...Object.keys({ ...coordinatorOptions, ...foundingOptions }),
+    'engine',
     'newSecrets',
     'despiteBackup',
   ];
