@@ -153,6 +153,12 @@ export const nodesSchema = z
           .describe(
             "The free space on the node's volume. Absent for the memory engine and for an earlier release.",
           ),
+        engine: z
+          .string()
+          .optional()
+          .describe(
+            "The engine of the node's store, such as `sqlite`, `rocksdb` or `memory`. Absent for an earlier release, and for a few seconds after the node or the coordinator starts.",
+          ),
         majorityLost: z
           .object({ at: z.iso.datetime().nullable(), vnodes: z.int(), nodes: z.array(z.string()) })
           .optional()

@@ -372,6 +372,8 @@ export interface NodeInfo {
   /** The node cannot even delete or vote, because its reserve or its files are gone. */
   readonly readOnly?: true | undefined;
   readonly freeBytes?: number | undefined;
+  /** The engine of the node's store, such as `sqlite` or `rocksdb`. */
+  readonly engine?: string | undefined;
   /** Present while the node is behind after an absence: the hints and rows that the other nodes have yet to send it. */
   readonly backlog?: number | undefined;
   /** The zone of the node's NATS server, if that is not the node's own. */

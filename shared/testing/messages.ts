@@ -700,6 +700,7 @@ export function kindsOf(any: Ingredients): Kinds {
       digest: fc.nat(),
       events: clusterEvents(),
       freeBytes: fc.option(fc.nat(), { nil: undefined }),
+      engine: orAbsent(fc.constantFrom('sqlite', 'rocksdb', 'memory')),
     }),
     reportRequest: fc.record({ kind: fc.constant('reportRequest'), id }),
     reportResponse: fc.record({ kind: fc.constant('reportResponse'), id, json: fc.uint8Array() }),

@@ -154,6 +154,7 @@ export class StoragePod {
         foundEmpty: options.foundEmpty,
         peerWaitMs,
         version,
+        engine: engine.name,
         volume,
         hostJobs: this.slices,
         syncMs: () => (engine.isDiskSlow === true ? this.host.syncMs : 0),

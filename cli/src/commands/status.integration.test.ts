@@ -80,6 +80,22 @@ test("status shows each node's version while one differs from the coordinator's"
   expect(stdout.toString()).toMatch(/version 2\.0\.0\n.*VERSION\n.*old.*1\.0\.0\n.*new.*2\.0\.0\n/);
 });
 
+test("status shows each node's engine, with a dash for a node that names none", async () => {
+  show([
+    node('old', 'a', { engine: undefined }),
+    node('next', 'b', { engine: 'sqlite' }),
+    node('changed', 'c', { engine: 'rocksdb' }),
+  ]);
+  const { stdout } = await run('status');
+  expect(stdout.toString()).toMatch(/ENGINE\n.*old.* -\n.*next.* sqlite\n.*changed.* rocksdb\n/);
+});
+
+test('status names the engines of a cluster that has only SQLite in JSON, and not in the table', async () => {
+  show([node('old', 'a', { engine: undefined }), node('new', 'b', { engine: 'sqlite' })]);
+  expect((await run('status')).stdout.toString()).not.toContain('ENGINE');
+  expect(jsonOf(await run('status', '-o', 'json'))).toMatchObject({ nodes: [{}, { engine: 'sqlite' }] });
+});
+
 test('status prints a header and a line for each node', async () => {
   show([
     node('storage-0', 'a'),

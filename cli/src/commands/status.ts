@@ -60,7 +60,7 @@ async function showStatus(options: GlobalOptions): Promise<ExitCode> {
     const table =
       unavailableLines(cluster, nodes) +
       headerOf(cluster, nodes.length) +
-      formatTable([...columnsFor(nodes), ...versionColumn(cluster, nodes)], nodes);
+      formatTable([...columnsFor(nodes), ...engineColumn(nodes), ...versionColumn(cluster, nodes)], nodes);
     await writeData(
       isBusDown
         ? table
@@ -226,6 +226,14 @@ function columnsFor(nodes: readonly NodeInfo[]): readonly Column<NodeInfo>[] {
   return columns.toSpliced(3, 0, weight);
 }
 
+/** A cluster that has only the default engine, or runs wholly in memory, needs no such column. */
+function engineColumn(nodes: readonly NodeInfo[]): readonly Column<NodeInfo>[] {
+  const allHave = (name: string) => nodes.every(({ engine = name }) => engine === name);
+  return allHave('sqlite') || allHave('memory')
+    ? []
+    : [{ title: 'ENGINE', value: ({ engine }) => engine ?? '-' }];
+}
+
 /** The header has the coordinator's version, so the nodes' versions matter only while one differs from it. */
 function versionColumn(cluster: ClusterInfo, nodes: readonly NodeInfo[]): readonly Column<NodeInfo>[] {
   const isMixed = nodes.some(({ version }) => version !== null && version !== cluster.version);
@@ -273,6 +281,7 @@ function documentOf(cluster: ClusterInfo, nodes: readonly Node[]): object {
       readOnly: node.readOnly,
       storeMissing: node.storeMissing,
       freeBytes: node.freeBytes,
+      engine: node.engine,
       obstacle: node.obstacle,
       majorityLost: node.majorityLost,
       weight: node.weight,

@@ -40,6 +40,7 @@ function Details({ node }: { readonly node: Node }): VNode {
     'Rows to reap': formatCount(node.reaping.rows),
     'Hints it holds': formatCount(hints.held),
     'Hints for it': formatCount(hints.owed),
+    Engine: node.engine ?? '–',
     Version: node.version ?? '–',
   };
   const age =

@@ -151,6 +151,8 @@ export interface NodeStatus {
   readonly liveKeys?: number | undefined;
   /** Undefined for the memory engine, and for an earlier release. */
   readonly freeBytes?: number | undefined;
+  /** Undefined until the node's current boot has named it, and for an earlier release. */
+  readonly engine?: string | undefined;
   /** The zone of the node's NATS server, if that is not the node's own. */
   readonly natsZone?: string | undefined;
   /** Undefined if the node reports no background work. */

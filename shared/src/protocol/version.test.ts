@@ -168,7 +168,7 @@ describe('the wire protocol', () => {
       topologyLayout,
     ];
     expect(sha256(...layouts), WHAT_TO_DO).toBe(
-      'f11c56972093f4ba00326ed128ec902c35108567cc1b34afc4847ff91d600b29',
+      'd1b70c093f45dc4456f4ce0427571909657b314209be414d3c95e5440a740098',
     );
   });
 

@@ -59,6 +59,8 @@ export interface NodeOptions
   /** Seeds all random choices of the node. */
   readonly seed: number;
   readonly version: string;
+  /** The name of the store's engine. */
+  readonly engine?: string;
   readonly hostJobs?: HostJobs;
   /** Returns the free space on the store's volume, if it has one. */
   readonly freeBytes?: () => number | undefined;

@@ -15,6 +15,7 @@ export class ReportedStatus {
   /** The zone of the node's NATS server, if that is not the node's own. */
   natsZone: string | undefined;
   freeBytes: number | undefined;
+  engine: string | undefined;
   lastBackups: LastBackups | undefined;
   /** The last alarm `majority_lost` that the node has reported. */
   majorityLoss: MajorityLoss | undefined;
@@ -32,5 +33,6 @@ export class ReportedStatus {
   onRestart(): void {
     this.lastReport = undefined;
     this.freeBytes = undefined;
+    this.engine = undefined;
   }
 }

@@ -21,7 +21,8 @@ export function nodeStats(view: ClusterView, ring: Ring): NodeStats[] {
     ({ name }) => !ring.isRemoved(name) && livenessOf(view, ring, name) === 'down',
   );
   return members.map(({ name, disk, zone, weight, state }, index) => {
-    const { reachable, lastReport, liveKeys, jobs, majorityLoss, freeBytes, natsZone } = view.node(name);
+    const { reachable, lastReport, liveKeys, jobs, majorityLoss, freeBytes, engine, natsZone } =
+      view.node(name);
     const downSince = reachable ? null : isoTimeOf(lastReport?.wallMs);
     return {
       name,
@@ -46,6 +47,7 @@ export function nodeStats(view: ClusterView, ring: Ring): NodeStats[] {
         }),
       obstacle: causes.get(name),
       freeBytes,
+      engine,
       natsZone: reachable ? natsZone : undefined,
       weight,
       vnodes: vnodes[index] ?? 0,

@@ -1,4 +1,5 @@
 import { ascii, bytes, type Infer, list, optional, struct, u32, varint } from '../../codec/schema.ts';
+import { withTail } from '../tail.ts';
 
 export const EVENTS_MAX = 200;
 export const EVENT_TEXT_MAX = 240;
@@ -21,12 +22,11 @@ export const clusterEvents = list(clusterEvent, EVENTS_MAX);
 
 /** A coordinator and a node merge their events. Each sends its own only if the other's digest differs. */
 export const eventsRequest = struct({ id: varint, digest: u32, events: clusterEvents });
-export const eventsResponse = struct({
-  id: varint,
-  digest: u32,
-  events: clusterEvents,
-  freeBytes: optional(varint),
-});
+export const eventsResponse = withTail(
+  struct({ id: varint, digest: u32, events: clusterEvents, freeBytes: optional(varint) }),
+  // Text, so that a coordinator shows an engine that a later release adds.
+  { engine: { tag: 192, schema: ascii(32, /^[ -~]*$/) } },
+);
 export type EventExchange = Omit<Infer<typeof eventsRequest>, 'id'>;
 
 /** Requests a node's part of a bug report. The response is JSON in UTF-8. */
