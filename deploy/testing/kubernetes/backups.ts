@@ -120,7 +120,10 @@ export async function startDrill(backup: string): Promise<void> {
 /** Runs a script once the cluster of the overlay `drill` is healthy. */
 export async function inDrill(script: string): Promise<string> {
   const there = { [NAMESPACE]: DRILL_NAMESPACE };
-  await manual('rollout status statefulset', { ...there, 'rollout status': 'rollout status --timeout=4m' });
+  await manual('rollout status deployment/coordinator', {
+    ...there,
+    'rollout status': 'rollout status --timeout=4m',
+  });
   return await manual('port-forward', {
     ...there,
     'my-cluster': 'drill',

@@ -94,7 +94,7 @@ export function usePreviousManifests(): void {
 
 /** Waits for the rollouts of storage and coordinators, and then for `circlet wait`. */
 export async function expectHealthy(size = SIZE): Promise<void> {
-  await manual('rollout status statefulset', { 'rollout status': 'rollout status --timeout=6m' });
+  await manual('rollout status deployment/coordinator', { 'rollout status': 'rollout status --timeout=6m' });
   // A port-forward ends with its pod.
   await expect.poll(async () => (await pods('coordinator')).some((each) => each.isTerminating)).toBe(false);
   const report = await manual('port-forward', { '--members 6': `--members ${size} --for 5m` });

@@ -6,7 +6,7 @@ import { expectReplaced, expectWaiting, logged, pod } from '../pods.ts';
 import { DRILL_NAMESPACE, IS_OWN_CLUSTER, NAMESPACE, SHARED_CLASS } from '../settings.ts';
 import { kubectl, manual, sh } from '../shell.ts';
 
-const loseVolume = (name: string) => manual('delete pvc', { POD: name });
+const loseVolume = (name: string) => manual('data-POD', { POD: name });
 
 const deployWithBackupVolume = () => deploy({ ...backupVolume(), components: ['backup', 'restore'] });
 

@@ -34,7 +34,7 @@ beforeEach(({ skip }) => {
 });
 
 async function loseVolume(): Promise<void> {
-  await manual('delete pvc', { POD: 'storage-2' });
+  await manual('data-POD', { POD: 'storage-2' });
   await expect.poll(async () => (await pod('storage-2')).isReady).toBe(true);
   await expectHealthy();
 }

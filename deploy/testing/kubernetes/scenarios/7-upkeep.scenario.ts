@@ -69,7 +69,7 @@ it('a full volume holds back all other pods until it has grown, and its successo
     await manual('--cascade=orphan');
     await kubectl('rollout status statefulset/storage');
     expect(await pods('storage')).toEqual(serving);
-    await manual('delete pvc', { POD: 'storage-0' });
+    await manual('data-POD', { POD: 'storage-0' });
     await expectHealthy();
   });
   const claims = 'data-storage-0 data-storage-1 data-storage-2';
