@@ -24,12 +24,14 @@ export const ROCKSDB: DurableEngine = {
   },
 };
 
-/** On Node 20, npm leaves out the library's binary unless it is named. */
 function installAdvice(error: unknown): string {
-  const version = manifest.dependencies[LIBRARY];
-  const binary = `${LIBRARY}-${process.platform}-${process.arch}${process.platform === 'linux' ? libc() : ''}`;
   const [reason] = String(error instanceof Error ? error.message : error).split('\n');
-  return `the rocksdb engine needs its library. Run "npm install ${LIBRARY}@${version} ${binary}@${version}" where circlet is installed (${reason})`;
+  if (error instanceof Error && 'code' in error && error.code === 'ERR_DLOPEN_FAILED')
+    return `the rocksdb engine's library is installed, but this system cannot load it. See docs/install.md (${reason})`;
+  const version = manifest.dependencies[LIBRARY];
+  // On Node 20, npm leaves out the binary unless it is named. Saved as a range, it could get ahead of the library.
+  const binary = `${LIBRARY}-${process.platform}-${process.arch}${process.platform === 'linux' ? libc() : ''}`;
+  return `the rocksdb engine needs its library. Run "npm install --save-exact ${LIBRARY}@${version} ${binary}@${version}" where circlet is installed (${reason})`;
 }
 
 function libc(): string {
