@@ -5,6 +5,7 @@ import {
   chmodSync,
   chownSync,
   copyFileSync,
+  existsSync,
   mkdirSync,
   mkdtempSync,
   readFileSync,
@@ -14,6 +15,7 @@ import {
 import { tmpdir } from 'node:os';
 import { createServer } from 'node:https';
 import { join } from 'node:path';
+import { newSecrets } from '@circlet/shared/adapters/secrets.ts';
 import { selfSigned } from '@circlet/shared/testing/certificate.ts';
 import { clientAt, textOf } from '@circlet/cluster/testing/client.ts';
 import { freePorts } from '@circlet/cluster/free-ports.ts';
@@ -127,6 +129,35 @@ describe.skipIf(why !== '')('the images', () => {
 
       await start('--memory');
       await expect(curl('')).rejects.toThrow('404');
+    } finally {
+      await user.leave();
+    }
+  });
+
+  it('the storage image starts a node on rocksdb, and has the notices of that library', async () => {
+    using network = await networkNamespace();
+    const user = new NewUser();
+    const volume = join(scratch, 'rocksdb');
+    mkdirSync(volume);
+    chownSync(volume, 10_001, 10_001);
+    writeFileSync(join(volume, 'secrets'), newSecrets());
+    const podman = `${network.enter} podman ${store.join(' ')} --cgroup-manager cgroupfs --runtime runc`;
+    const options = `--rm --read-only --network host ${LIMITS.join(' ')} -v ${volume}:/data`;
+    const node = '--engine rocksdb --name r0 --initial-members r0,r1,r2 --data-dir /data/r0';
+    try {
+      await user.start(`exec ${network.enter} ${findNatsServer()} --addr 127.0.0.1`, scratch, /ready/);
+      await user.start(
+        `exec ${podman} run ${options} storage ${node} --secrets-file /data/secrets --insecure-dev`,
+        scratch,
+        /"started"/,
+      );
+      expect(existsSync(join(volume, 'r0/store.rocksdb/CURRENT'))).toBe(true);
+      const read = `-p "fs.readFileSync('THIRD-PARTY-NOTICES.txt', 'utf8')"`;
+      const { stdout } = await user.run(
+        `${podman} run ${options} --entrypoint node storage ${read}`,
+        scratch,
+      );
+      expect(stdout).toMatch(/^commander .*^@harperfast\/rocksdb-js /ms);
     } finally {
       await user.leave();
     }

@@ -1,5 +1,5 @@
 import { spawnSync } from 'node:child_process';
-import { chmodSync, cpSync, mkdirSync, readFileSync, symlinkSync, writeFileSync } from 'node:fs';
+import { chmodSync, cpSync, existsSync, mkdirSync, readFileSync, symlinkSync, writeFileSync } from 'node:fs';
 import { basename, join } from 'node:path';
 import { findNatsServer } from '@circlet/cluster/nats-server.ts';
 import { newSecrets } from '@circlet/shared/adapters/secrets.ts';
@@ -126,5 +126,15 @@ describe.skipIf(!canIsolate)('the archive, read-only on a machine without Node o
     await expect.poll(() => curl('/healthz/ready'), { timeout: 60_000, interval: 500 }).toBeDefined();
     await run('circlet put demo hello hi');
     expect(await curl('/v1/kv/demo/hello')).toBe('hi');
+  });
+
+  it('the archive starts a node on rocksdb, and has the notices of that library', async () => {
+    await start('nats-server --addr 127.0.0.1', /ready/);
+    const node = 'storage --engine rocksdb --name r0 --initial-members r0,r1,r2 --data-dir r0';
+    await start(`circlet ${node} --secrets-file /secrets --insecure-dev`, /"started"/);
+    expect(existsSync(join(root, 'home/r0/store.rocksdb/CURRENT'))).toBe(true);
+    expect(readFileSync(join(root, INSTALLED, 'dist/THIRD-PARTY-NOTICES.txt'), 'utf8')).toMatch(
+      /contains RocksDB \d.*^@harperfast\/rocksdb-js .*^msgpackr /ms,
+    );
   });
 });

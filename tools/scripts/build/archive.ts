@@ -8,8 +8,9 @@ import { atExit } from '@circlet/shared/testing/at-exit.ts';
 import { Command, Option } from 'commander';
 import manifest from '../../../package.json' with { type: 'json' };
 import { ROOT } from './bundle.ts';
+import { addRocksdb, locked, ROCKSDB } from './rocksdb.ts';
 
-/** `npm run archive`: the build and a Node in one file, for machines without Node. */
+/** `npm run archive`: the build, a Node and rocksdb's library in one file, for machines without Node. */
 
 const PLATFORMS = Object.keys(PORTABLE);
 
@@ -39,6 +40,10 @@ function writeArchive(platform: string): string {
   cpSync(join(import.meta.dirname, 'archive-readme.md'), join(folder, 'README.md'));
   chmodSync(join(folder, 'circlet'), 0o755);
   addNode(platform, join(folder, 'node'));
+  const binary = `${ROCKSDB}-${platform}${platform.startsWith('linux') ? '-glibc' : ''}`;
+  const unpacked = join(scratch, `rocksdb-${platform}`);
+  unpack(binary, locked(binary).version, unpacked);
+  addRocksdb(join(folder, 'dist'), { [binary]: unpacked });
   // The files are readable by all users and carry no user id of the build machine.
   run('chmod', '-R', 'u+w,a+rX,go-w', folder);
   const file = resolve(out, `${name}.tar.gz`);
@@ -52,15 +57,18 @@ function tarFlags(): readonly string[] {
   return isBsd ? ['--uid=0', '--gid=0', '--no-xattrs'] : ['--owner=0', '--group=0'];
 }
 
-/** Unlike `npm install`, `npm pack` fetches the package of any platform. */
 function addNode(platform: string, folder: string): void {
-  const name = platformPackage(platform);
   const version = must(PORTABLE[platform], `a Node for ${platform}: choose another with --platform`);
+  unpack(platformPackage(platform), version, folder, ['package/bin/node', 'package/LICENSE']);
+}
+
+/** Extracts these files of a package, or all. Unlike `npm install`, `npm pack` fetches the package of any platform. */
+function unpack(name: string, version: string, folder: string, files: readonly string[] = []): void {
   process.stderr.write(`adding ${name}@${version}\n`);
   run('npm', 'pack', '--loglevel=error', '--pack-destination', scratch, `${name}@${version}`);
   mkdirSync(folder);
-  const tarball = join(scratch, `${name}-${version}.tgz`);
-  run('tar', '-xzf', tarball, '-C', folder, '--strip-components=1', 'package/bin/node', 'package/LICENSE');
+  const tarball = join(scratch, `${name.replace('@', '').replace('/', '-')}-${version}.tgz`);
+  run('tar', '-xzf', tarball, '-C', folder, '--strip-components=1', ...files);
 }
 
 function run(program: string, ...args: readonly string[]): void {

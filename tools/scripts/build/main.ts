@@ -8,7 +8,8 @@ import { writeCommonJs } from './commonjs.ts';
 import { embeddedConsole } from './console.ts';
 import { writeDeclarations } from './declarations.ts';
 import { savedHelp } from './help.ts';
-import { noticesOf } from './notices.ts';
+import { NOTICES, noticesOf } from './notices.ts';
+import { ROCKSDB } from './rocksdb.ts';
 
 /** `npm run build`: dist/ for the `circlet` package and the images, and client/dist/ for `@circlet/client`. */
 
@@ -27,10 +28,10 @@ const MODULES = {
   testing: 'cluster/src/testing.ts',
 };
 
-/** Each has an adapter of its name. */
-const PEERS = Object.keys(manifest.peerDependencies);
+/** The peers that have an adapter of their name. */
+const ADAPTED = Object.keys(manifest.peerDependencies).filter((name) => name !== ROCKSDB);
 /** What the adapters import from the application's installation. */
-const INSTALLED = ['circlet/client', ...PEERS];
+const INSTALLED = ['circlet/client', ...ADAPTED];
 
 const dist = join(ROOT, 'dist');
 const clientDist = join(ROOT, 'client/dist');
@@ -42,9 +43,9 @@ const forNode = {
   'testing/testing.js': MODULES.testing,
 };
 const webConsole = await embeddedConsole();
-const chunks = await bundle(forNode, dist, 'node', [webConsole.plugin]);
+const chunks = await bundle(forNode, dist, 'node', [webConsole.plugin, external([ROCKSDB])]);
 await bundle({ 'index.js': MODULES.client }, join(dist, 'client'), 'neutral');
-const adapters = Object.fromEntries(PEERS.map((name) => [`${name}.js`, `adapters/${name}.ts`]));
+const adapters = Object.fromEntries(ADAPTED.map((name) => [`${name}.js`, `adapters/${name}.ts`]));
 await bundle(adapters, join(dist, 'adapters'), 'neutral', [external(INSTALLED)]);
 const modules = Object.values(manifest.exports).flatMap((each) =>
   typeof each === 'string' ? [] : each.default,
@@ -58,7 +59,10 @@ writeDeclarations(
   dist,
 );
 const moduleIds = [...chunks.flatMap((chunk) => chunk.moduleIds), ...webConsole.moduleIds];
-writeFileSync(join(dist, 'THIRD-PARTY-NOTICES.txt'), noticesOf(moduleIds));
+writeFileSync(
+  join(dist, NOTICES),
+  noticesOf(moduleIds, 'This build of Circlet contains the following libraries.'),
+);
 createFiles(join(dist, 'deploy'), shippedManifests(), () => false);
 // An image holds dist/ alone, without the package's manifest.
 writeFileSync(join(dist, 'package.json'), '{ "type": "module" }\n');

@@ -7,8 +7,10 @@ interface Manifest {
   readonly license?: string;
 }
 
+export const NOTICES = 'THIRD-PARTY-NOTICES.txt';
+
 /** Returns the licence texts of the libraries that these modules belong to. A bundle must include them. */
-export function noticesOf(moduleIds: readonly string[]): string {
+export function noticesOf(moduleIds: readonly string[], heading: string): string {
   const packages = new Set(
     moduleIds.flatMap((id) => /^\/.*\/node_modules\/(?:@[^/]+\/)?[^/]+/.exec(id) ?? []),
   );
@@ -22,5 +24,5 @@ export function noticesOf(moduleIds: readonly string[]): string {
     if (license === undefined && texts.length === 0) throw new Error(`${name} has no licence`);
     return [`${name} ${version} (${license ?? 'see below'})`, ...texts].join('\n\n');
   });
-  return `${['This build of Circlet contains the following libraries.', ...notices].join(`\n\n${'-'.repeat(80)}\n`)}\n`;
+  return `${[heading, ...notices].join(`\n\n${'-'.repeat(80)}\n`)}\n`;
 }

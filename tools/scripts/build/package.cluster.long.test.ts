@@ -5,6 +5,7 @@ import { findNatsServer } from '@circlet/cluster/nats-server.ts';
 import { exportTo, startReceiver } from '@circlet/cluster/trace-viewer/receiver.ts';
 import { TraceStore } from '@circlet/cluster/trace-viewer/trace-store.ts';
 import { newSecrets } from '@circlet/shared/adapters/secrets.ts';
+import { must } from '@circlet/shared/assert.ts';
 import { platformPackage } from '@circlet/shared/find-node';
 import { afterAll, afterEach, beforeAll, describe, expect, it } from 'vitest';
 import { filesIn } from '../../../cli/testing/overlay.ts';
@@ -12,6 +13,7 @@ import { expectConsoleAt } from '../../../console/testing/served.ts';
 import circletPackage from '../../../package.json' with { type: 'json' };
 import { NewUser } from '../../testing/new-user.ts';
 import { ROOT } from './bundle.ts';
+import { ROCKSDB } from './rocksdb.ts';
 
 const user = new NewUser();
 const SOON = { timeout: 30_000 };
@@ -244,7 +246,7 @@ describe.each([
 it('the client and the adapters load with import and with require, and their types fit their libraries', async () => {
   const { peerDependencies, devDependencies } = circletPackage;
   const libraries = [
-    ...Object.keys(peerDependencies),
+    ...Object.keys(peerDependencies).filter((name) => name !== ROCKSDB),
     'express',
     '@types/express',
     '@types/express-session',
@@ -285,6 +287,21 @@ it('the client and the adapters load with import and with require, and their typ
   );
   expect((await user.run('node app.mjs && node app.cjs', project)).stdout).toBe('keyv:a 0\nkeyv:a 0\n');
 });
+
+it('a node on rocksdb ends with the command that installs its library, and starts after that command', async () => {
+  const project = await projectWith('rocksdb', join(clone, `circlet-${circletPackage.version}.tgz`));
+  const [nats, metrics] = await freePorts(2);
+  writeFileSync(join(project, 'secrets'), newSecrets());
+  await user.start(`${findNatsServer()} --addr 127.0.0.1 --port ${nats}`, project, /ready/);
+  const storage = `npx circlet storage --engine rocksdb --name s0 --initial-members s0,s1,s2 --data-dir s0 \
+    --secrets-file secrets --insecure-dev --nats-servers nats://127.0.0.1:${nats} --metrics-port ${metrics}`;
+
+  const { stdout: refusal } = await user.run(`${storage} 2>&1 || echo "status $?"`, project);
+  expect(refusal).toMatch(/^status 78$/m);
+  await user.run(must(/npm install [^"\\]+/.exec(refusal)?.[0], `a command in ${refusal}`), project);
+  await user.start(storage, project, /"started"/);
+  expect(existsSync(join(project, 's0/store.rocksdb/CURRENT'))).toBe(true);
+}, 300_000);
 
 it('the client installs alone as @circlet/client', async () => {
   const project = await projectWith(
