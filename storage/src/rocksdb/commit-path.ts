@@ -127,14 +127,16 @@ export class CommitPath {
     return {
       prefixes: written,
       sync: () => this.sync(),
-      syncInBackground: (done) => {
-        const beganMs = performance.now();
-        this.database.syncInBackground((error) => {
-          this.times.record(beganMs);
-          if (!this.isClosed) done(this.afterBackgroundSync(number, error));
-        });
-      },
+      syncInBackground: (done) => void this.syncInBackground(number, done),
     };
+  }
+
+  /** `done` is not called after `close`. */
+  private async syncInBackground(number: number, done: (error: unknown) => void): Promise<void> {
+    const beganMs = performance.now();
+    const error = await this.database.syncInBackground();
+    this.times.record(beganMs);
+    if (!this.isClosed) done(this.afterBackgroundSync(number, error));
   }
 
   private commitToWal(): void {

@@ -129,12 +129,9 @@ export class Database {
     }
   }
 
-  /** `error` is undefined if the sync succeeded. */
-  syncInBackground(done: (error: unknown) => void): void {
-    this.database.syncWal().then(
-      () => done(undefined),
-      (error: unknown) => done(toFailedSync(error)),
-    );
+  /** Resolves with the error, if the sync fails. */
+  async syncInBackground(): Promise<Error | undefined> {
+    return await this.database.syncWal().then(() => undefined, toFailedSync);
   }
 
   /** Rewrites all files that overlap the range, without what has been overwritten or deleted. */

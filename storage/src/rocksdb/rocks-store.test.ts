@@ -14,11 +14,12 @@ function open(path = join(directory, `${paths.size}.rocksdb`)): RocksStore {
   return store;
 }
 
-describe('the RocksDB store', () =>
+describe('the RocksDB store', () => {
   conforms({
     create: () => open(),
     reopen: (store) => {
       store.close();
       return open(paths.get(store));
     },
-  }));
+  });
+});

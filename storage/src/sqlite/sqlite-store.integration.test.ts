@@ -7,7 +7,7 @@ import { describe, expect, it } from 'vitest';
 import { fill, firstWrongLeaf, keysOf } from '../../testing/rows.ts';
 import { writeTrees } from '../core/store/trees-record.ts';
 import { Trees } from '../core/anti-entropy/trees.ts';
-import { at, bytes, conforms, everything, got, put, inTransaction } from '../../testing/store-conformance.ts';
+import { at, bytes, conforms, got, put, inTransaction } from '../../testing/store-conformance.ts';
 import type { Locator, Store, Table } from '../core/store/store.ts';
 import { connectionOf } from '../../testing/sqlite/connection.ts';
 import { StoreUnusable } from '../engines/errors.ts';
