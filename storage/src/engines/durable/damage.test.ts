@@ -90,7 +90,7 @@ describe.each(ENGINES)('$name', ({ name, file, definition, open, start }) => {
   );
 
   // RocksDB takes type 5 for a record of a recycled WAL.
-  it.runIf(name === 'rocksdb').each([/\.log$/, /MANIFEST/])(
+  it.each(name === 'rocksdb' ? [/\.log$/, /MANIFEST/] : [])(
     'a wrong type of the second record in %s is noticed',
     (pattern) => {
       const damaged = must(
