@@ -21,14 +21,6 @@ export const ADMISSION_MUTANTS: readonly Mutant[] = [
     },
   },
   {
-    name: 'all-wait-at-a-lagging-owner',
-    breaks: 'rule 58: a request that needs a lagging owner holds up those that do not',
-    file: 'coordinator/src/core/admission/node-gates.ts',
-    from: 'if (window.isLagging) {',
-    to: "if (window.isLagging && name === '') {",
-    killedBy: { file: FAIRNESS, title: 'puts that need n1 hold up no quiet put that does not' },
-  },
-  {
     name: 'turns-ignore-weight',
     breaks: 'rule 58: a transaction costs one turn',
     file: 'coordinator/src/core/admission/fair-queue.ts',

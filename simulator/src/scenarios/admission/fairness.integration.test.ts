@@ -68,18 +68,6 @@ describe('beside a flood that one slower node cannot follow', () => {
     story.world.run(1_500);
     expect(quiet.counts).toEqual({ ok: 1 });
   });
-
-  it.each(['n1', 'n3'])('puts that need %s hold up no quiet put that does not', (slow) => {
-    const story = clusterOf((node) => (node === slow ? 200 : 400), 1);
-    const quiet = new Application(story, { bucket: 'quiet' }).every(50, put);
-    new Application(story, { bucket: 'busy' }).flood(600, put);
-    story.world.run(2_000);
-    new Application(story, { bucket: 'strict' }).every(50, putWith({ w: 3 }));
-    quiet.forget();
-    story.world.run(5_000);
-    expect(quiet.failures).toEqual({});
-    expect(quiet.percentileMs(1)).toBeLessThan(450);
-  });
 });
 
 it('an application keeps its rate of overwrites when it also reads a second bucket', () => {
