@@ -86,7 +86,7 @@ it('a node does not start beside a store of an unknown engine, or beside two sto
 it('a node on RocksDB that leaves removes all its files, and no others', async () => {
   const dataDir = temporaryFolder();
   await started(dataDir, 'rocksdb');
-  mkdirSync(join(dataDir, 'lost+found'));
+  mkdirSync(join(dataDir, 'store.rocksdb.bak'));
   depart(ROCKSDB_FILES, dataDir);
-  expect(readdirSync(dataDir)).toEqual(['has-left', 'lost+found']);
+  expect(readdirSync(dataDir)).toEqual(['has-left', 'store.rocksdb.bak']);
 });

@@ -19,7 +19,10 @@ export function depart(files: StoreFiles, dataDir: string): void {
   // disk may be full.
   writeFileSync(join(dataDir, DEPARTED_FILE), '', { flush: true });
   syncDirectory(dataDir);
-  for (const name of readdirSync(dataDir))
-    if (name.startsWith(files.name)) rmSync(join(dataDir, name), { recursive: files.isDirectory === true });
+  const stores = files.isDirectory ? ['', '.damaged', '.restoring'].map((end) => files.name + end) : [];
+  for (const entry of readdirSync(dataDir, { withFileTypes: true })) {
+    const isOwn = entry.isDirectory() ? stores.includes(entry.name) : entry.name.startsWith(files.name);
+    if (isOwn) rmSync(join(dataDir, entry.name), { recursive: true });
+  }
   removePlaceholder(dataDir);
 }

@@ -1,4 +1,4 @@
-import { existsSync, readdirSync, readFileSync, rmSync, statSync, writeFileSync } from 'node:fs';
+import { existsSync, readdirSync, readFileSync, renameSync, rmSync, statSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { makeDirectory } from '@circlet/shared/adapters/file-errors.ts';
 import { ROCKSDB } from '../rocksdb/definition.ts';
@@ -44,9 +44,12 @@ export function claimDataDirectory(engine: DurableEngine, dataDir: string): void
   if (engine === SQLITE) return removePlaceholder(dataDir);
   if (hasPlaceholder(dataDir)) return;
   makeDirectory(dataDir);
-  const isNew = !existsSync(join(dataDir, engine.files.name));
-  // Without a store beside it, a file that has appeared meanwhile is another node's.
-  writeFileSync(placeholderPathIn(dataDir), PLACEHOLDER, { flag: isNew ? 'wx' : 'w', flush: true });
+  // An empty file, as a full disk leaves it, would pass for a new store of SQLite.
+  const unfinished = join(dataDir, `${engine.files.name}.placeholder`);
+  writeFileSync(unfinished, PLACEHOLDER, { flush: true });
+  if (engineFor(dataDir, engine.name) !== engine)
+    throw new StoreUnusable(`another process has created a store in ${dataDir}`);
+  renameSync(unfinished, placeholderPathIn(dataDir));
   syncDirectory(dataDir);
 }
 

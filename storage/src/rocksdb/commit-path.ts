@@ -1,10 +1,10 @@
-import { existsSync, rmSync } from 'node:fs';
+import { existsSync, readdirSync, rmSync, statSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import { MIRRORED_RECORDS, type UnsyncedCommit } from '../core/store/store.ts';
 import { probeFindsNoSpace } from '../engines/durable/disk-space.ts';
 import { MetaMirror, mirrorPathOf } from '../engines/durable/meta-mirror.ts';
 import { SyncTimes } from '../engines/durable/sync-times.ts';
-import { StoreDamaged } from '../engines/errors.ts';
+import { StoreDamaged, StoreUnusable } from '../engines/errors.ts';
 import { syncDirectory } from '../sync-directory.ts';
 import { type CommitRecord, readCommitRecord, writeCommitRecord } from './commit-record.ts';
 import { Database } from './database.ts';
@@ -15,6 +15,7 @@ import { Watermark } from './watermark.ts';
 
 /** The mirror's record of the last commit that changed it. Unlike the watermark, it is synced. */
 const MIRRORED_COMMIT = 'commit';
+const FIRST_FILES = /^(?:CURRENT|MANIFEST-\d+|OPTIONS-\d+|\d+\.log)$/;
 
 /**
  * Makes a store's writes durable, and notices when it opens that some are lost.
@@ -49,9 +50,12 @@ export class CommitPath {
       this.watermark.read(),
       mirrored === undefined ? 0 : Buffer.from(mirrored, 'base64').readDoubleBE(),
     );
-    if (existsSync(path)) prepareLogFiles(path);
+    const names = existsSync(path) ? readdirSync(path) : [];
+    const isNew = acknowledged === 0 && !names.some((name) => holdsData(join(path, name)));
+    // RocksDB cannot go on from a creation that was interrupted.
+    if (isNew) for (const name of names.filter((each) => FIRST_FILES.test(each))) rmSync(join(path, name));
+    else if (names.length > 0) prepareLogFiles(path);
     // Opening for writing would delete what a damaged manifest has lost sight of, which quarantine should keep.
-    const isNew = acknowledged === 0 && !existsSync(join(path, 'CURRENT'));
     this.database = new Database(path, cacheKiB, isNew);
     try {
       this.committed = readCommitRecord(this.database);
@@ -66,10 +70,16 @@ export class CommitPath {
     this.lastSynced = this.committed.number;
   }
 
-  /** Reopens the database for writing, if the disk has room for that. Returns whether it is writable. */
+  /**
+   * Reopens the database for writing, if the disk has room for that. Returns whether it is writable. Throws
+   * {@link StoreUnusable} if that takes a new process.
+   */
   makeWritable(): boolean {
-    if (this.database.isWritable) return true;
+    const { isWritable, hasGivenUp } = this.database;
+    if (isWritable && !hasGivenUp) return true;
     if (probeFindsNoSpace(this.path)) return false;
+    // The library cannot close a database that it cannot flush.
+    if (hasGivenUp) throw new StoreUnusable('the disk has room again, and RocksDB needs a restart to use it');
     this.database.close();
     try {
       this.database = new Database(this.path, this.cacheKiB, true);
@@ -104,6 +114,8 @@ export class CommitPath {
   onMetaWrite(name: string, value: Uint8Array): void {
     this.written = undefined;
     if (!MIRRORED_RECORDS.includes(name)) return;
+    // The end of an earlier commit's sync would write the mirror ahead of this commit.
+    this.sync();
     this.mirror.put(name, value);
     this.mirror.put(MIRRORED_COMMIT, bytesOfNumber(this.committed.number + 1));
   }
@@ -201,6 +213,8 @@ export class CommitPath {
     }
   }
 }
+
+const holdsData = (file: string) => /\.(?:sst|log)$/.test(file) && statSync(file).size > 0;
 
 function translated(work: () => void): void {
   try {

@@ -4,6 +4,7 @@ import { DiskFull, toFailedSync, toOpenError, toStoreError } from './errors.ts';
 const MEMTABLE_BYTES = 16 * 1024 * 1024;
 /** RocksDB delays the writing thread from 3 unflushed memtables, or 20 files in level 0. */
 const BEHIND = { memtables: 2, level0Files: 16 };
+const FATAL_SEVERITY = 3;
 
 /** A value in memory that the library reuses at the next read. Only the first `end` bytes count. */
 export interface Borrowed {
@@ -150,6 +151,11 @@ export class Database {
       this.property('num-files-at-level0') >= BEHIND.level0Files ||
       this.database.isWriteStalled()
     );
+  }
+
+  /** Whether RocksDB refuses writes until it is opened again. It resumes by itself only after some full disks. */
+  get hasGivenUp(): boolean {
+    return (this.database.getLastError()?.severity ?? 0) >= FATAL_SEVERITY;
   }
 
   get memtableBytes(): number {

@@ -105,7 +105,7 @@ it('a store whose manifest has lost a flush is set aside, although its WAL has t
   ).toHaveLength(2);
 });
 
-it.each([/\.log$/, /\.sst$/, /CURRENT/, /MANIFEST/, 'the directory'] as const)(
+it.each([/\.log$/, /\.sst$/, /CURRENT/, /MANIFEST/, /OPTIONS/, /WATERMARK/, 'the directory'] as const)(
   'no commit is acknowledged once %s is deleted, and the rows can still be read',
   async (file) => {
     put(store, 'rows', at(1), 'kept');
@@ -121,6 +121,22 @@ it.each([/\.log$/, /\.sst$/, /CURRENT/, /MANIFEST/, 'the directory'] as const)(
     expect([got(store, 'rows', at(1)), got(store, 'rows', at(2))]).toEqual(['kept', 'kept too']);
   },
 );
+
+it('no commit is acknowledged once a copy has replaced the WAL', () => {
+  const wal = fileLike(/\.log$/);
+  cpSync(wal, `${wal}.copy`);
+  renameSync(`${wal}.copy`, wal);
+  store.put('rows', at(1), bytes('lost'));
+  expect(() => engine.commit(false)).toThrow(StoreMissing);
+});
+
+it('a creation that was interrupted is begun again, and is not taken for damage', () => {
+  engine.close();
+  for (const name of readdirSync(pathOf())) if (!/CURRENT|MANIFEST/.test(name)) rmSync(pathOf(name));
+  start();
+  expect(events).toEqual([]);
+  expect(store.count('rows')).toBe(0);
+});
 
 it('a store that was moved takes writes again when it is back', () => {
   renameSync(dataDir, `${dataDir}-moved`);

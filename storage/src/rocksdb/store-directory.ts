@@ -3,6 +3,7 @@ import { join } from 'node:path';
 import { OpenFiles } from '../engines/durable/open-files.ts';
 import type { StoreSpace } from '../engines/durable/reserve.ts';
 import type { RocksStore } from './rocks-store.ts';
+import { WATERMARK_FILE } from './watermark.ts';
 
 const MIB = 1024 * 1024;
 /** A compaction keeps its input until its output is whole. RocksDB limits one to 1.6 GiB, besides level 0. */
@@ -11,6 +12,7 @@ const COMPACTION_BYTES_MAX = 2_048 * MIB;
 const WORKING_BYTES = 128 * MIB;
 /** Two changes within one tick of the kernel's clock give a directory the same time. */
 const TICK_MS = 10;
+const WRITTEN_FILES = new RegExp(String.raw`^(?:\d+\.log|MANIFEST-\d+|${WATERMARK_FILE})$`);
 
 /** The directory's content as of one of its modification times. */
 interface Listing {
@@ -23,6 +25,8 @@ interface Listing {
   /** All files but the live tables. */
   readonly others: readonly string[];
   readonly wals: readonly number[];
+  /** Those of the files that the process appends to or rewrites. A copy in their place would miss later commits. */
+  readonly inodes: ReadonlyMap<string, bigint>;
 }
 
 /**
@@ -41,6 +45,7 @@ export class StoreDirectory implements StoreSpace {
     tableBytes: 0,
     others: [],
     wals: [],
+    inodes: new Map(),
   };
 
   constructor(store: RocksStore, path: string) {
@@ -57,7 +62,7 @@ export class StoreDirectory implements StoreSpace {
     if (moved !== undefined) return moved;
     try {
       const lost = this.list(statSync(this.path, { bigint: true }));
-      return lost === undefined ? undefined : `${join(this.path, lost)} was deleted or moved`;
+      return lost === undefined ? undefined : `${join(this.path, lost)} was deleted, moved or replaced`;
     } catch (error) {
       const { code, path } = error as NodeJS.ErrnoException;
       if (code === undefined || path === undefined) throw error;
@@ -86,7 +91,7 @@ export class StoreDirectory implements StoreSpace {
     closeSync(this.descriptor);
   }
 
-  /** Lists the directory if it may have changed, and returns the name of a file that it lacks. */
+  /** Lists the directory if it may have changed, and returns the name of a file that is lost. */
   private list({ mtimeNs }: BigIntStats): string | undefined {
     const last = this.listing;
     if (mtimeNs === last.changedNs && last.isFinal) return undefined;
@@ -103,6 +108,15 @@ export class StoreDirectory implements StoreSpace {
       .map((name) => Number.parseInt(name, 10));
     if (!wals.some((number) => number >= before.firstWal) && this.neededFiles().firstWal === before.firstWal)
       return fileName(before.firstWal, 'log');
+    if (![...names].some((name) => /^OPTIONS-\d+$/.test(name))) return 'OPTIONS';
+    const inodes = new Map<string, bigint>();
+    for (const name of [...names].filter((each) => WRITTEN_FILES.test(each))) {
+      const inode = statSync(join(this.path, name), { bigint: true, throwIfNoEntry: false })?.ino;
+      if (inode === undefined) continue;
+      if (inode !== (last.inodes.get(name) ?? inode)) return name;
+      inodes.set(name, inode);
+    }
+    if (last.inodes.has(WATERMARK_FILE) && !inodes.has(WATERMARK_FILE)) return WATERMARK_FILE;
     const sinceMs = mtimeNs === last.changedNs ? last.sinceMs : nowMs;
     this.listing = {
       changedNs: mtimeNs,
@@ -111,6 +125,7 @@ export class StoreDirectory implements StoreSpace {
       tableBytes: before.tableBytes,
       others: [...names].filter((name) => !name.endsWith('.sst') || !before.names.has(name)),
       wals,
+      inodes,
     };
     return undefined;
   }

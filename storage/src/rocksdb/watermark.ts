@@ -4,6 +4,7 @@ import { crc32 } from 'node:zlib';
 import { readSynced } from '../engines/durable/read-synced.ts';
 import { StoreUnusable } from '../engines/errors.ts';
 
+export const WATERMARK_FILE = 'WATERMARK';
 const FORMAT = 1;
 const RECORD_BYTES = 16;
 
@@ -19,7 +20,7 @@ export class Watermark {
   private file: number | undefined;
 
   constructor(storePath: string) {
-    this.path = join(storePath, 'WATERMARK');
+    this.path = join(storePath, WATERMARK_FILE);
   }
 
   /** Returns 0 if the file is missing or corrupt. Throws {@link StoreUnusable} for the format of a later release. */

@@ -1,6 +1,6 @@
 // @rule 20
 import { execFileSync } from 'node:child_process';
-import { appendFileSync, mkdirSync, rmSync, statfsSync } from 'node:fs';
+import { appendFileSync, cpSync, mkdtempSync, rmSync, statfsSync } from 'node:fs';
 import { join } from 'node:path';
 import { temporaryFolder } from '@circlet/shared/testing/temporary-folder.ts';
 import { afterEach, beforeEach, describe, expect, it, onTestFinished, vi } from 'vitest';
@@ -14,8 +14,8 @@ import type { Engine } from '../engine.ts';
 import { HostSlices } from '../host-slices.ts';
 import { Reserve } from './reserve.ts';
 
-const volume = join(temporaryFolder(), 'volume');
-mkdirSync(volume);
+const directory = temporaryFolder();
+let volume = mkdtempSync(join(directory, 'volume-'));
 const mountOf = (mib: number) => ['-t', 'tmpfs', '-o', `size=${mib}m`, 'tmpfs', volume];
 const canMount = works('the reserve is not tried', 'mount', ...mountOf(8));
 if (canMount) execFileSync('umount', [volume]);
@@ -63,6 +63,8 @@ describe.skipIf(!canMount).each(ENGINES)('the reserve of a volume under $name', 
   const hasRoom = () => engine.store.hasRoomFor('values');
 
   beforeEach(() => {
+    // Within one process, RocksDB refuses a path at which it has failed to close.
+    volume = mkdtempSync(join(directory, 'volume-'));
     execFileSync('mount', mountOf(volumeMib));
     vi.useFakeTimers({ toFake: ['setInterval', 'clearInterval'] });
     events = [];
@@ -127,6 +129,32 @@ describe.skipIf(!canMount).each(ENGINES)('the reserve of a volume under $name', 
       write(0, TOMBSTONE_BYTES, (i) => i < 200);
       await vi.advanceTimersByTimeAsync(10_000);
       expect(write(200, 20_000, hasRoom)).toBeGreaterThan(250);
+    },
+  );
+
+  it.each(tested.name === 'rocksdb' ? [20_000] : [])(
+    'a store that could not create a file asks for a restart once it can, and then has its rows of %i bytes',
+    async (rowBytes) => {
+      const { files, ffree } = statfsSync(volume);
+      execFileSync('mount', ['-o', `remount,nr_inodes=${files - ffree}`, volume]);
+      let written = 0;
+      try {
+        write(0, rowBytes, (i) => (written = i) < 2_000);
+      } catch (error) {
+        expect(engine.isFatal(error)).toBe(false);
+      }
+      engine.store.rollback();
+      await vi.advanceTimersByTimeAsync(5_000);
+      expect(events.join()).not.toContain('restart');
+      execFileSync('mount', ['-o', `remount,nr_inodes=${files}`, volume]);
+      await eventually(() => expect(events.join()).toContain('RocksDB needs a restart'));
+      // The process would exit, and the library would then release the files, so a copy stands in for them.
+      const copy = temporaryFolder();
+      cpSync(volume, copy, { recursive: true });
+      const restarted = tested.start(copy);
+      expect(restarted.store.count('rows')).toBeGreaterThanOrEqual(written - 32);
+      expect(restarted.store.hasRoomFor('values')).toBe(true);
+      restarted.close();
     },
   );
 
