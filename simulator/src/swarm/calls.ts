@@ -123,6 +123,8 @@ export class Calls {
   private hadQueueAtOwner({ key }: PlanKey, { request, coordinator, ring, sentMs }: ClientCall): boolean {
     const { queued, story } = this.options;
     if (ring === undefined) return false;
+    // The count lacks the requests that wait in a frozen bus, and they fill a window too.
+    if (story.world.bus.isFrozen) return true;
     const work = request.kind === 'get' ? 'read' : 'write';
     return ownersIn(ring, key).some((owner) =>
       queued.hadQueue(coordinator, owner, work, sentMs, story.world.nowMs),

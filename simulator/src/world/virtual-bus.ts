@@ -168,6 +168,10 @@ export class VirtualBus {
     this.frozen ??= [];
   }
 
+  get isFrozen(): boolean {
+    return this.frozen !== undefined;
+  }
+
   thaw(): void {
     const held = this.frozen ?? [];
     this.frozen = undefined;
