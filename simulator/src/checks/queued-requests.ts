@@ -1,4 +1,4 @@
-import { weightOfBytes } from '@circlet/coordinator/core/admission/costs.ts';
+import { weightOfBytes, weightOfTransaction } from '@circlet/coordinator/core/admission/costs.ts';
 import type { MessageKind } from '@circlet/shared/protocol/message.ts';
 import { PairMap } from '../world/pair-map.ts';
 import type { Frame } from '../world/tap.ts';
@@ -43,9 +43,25 @@ interface Link {
   readonly queuedMs: Record<ReadOrWrite, number>;
 }
 
+interface OpenTransaction {
+  readonly coordinator: string;
+  readonly weight: number;
+  endMs: number;
+}
+
 /** Counts, from the frames on the bus, the reads and writes for which a coordinator is waiting at each node. */
 export class QueuedRequests {
   private readonly links = new PairMap<string, string, Link>();
+  private readonly transactions: OpenTransaction[] = [];
+
+  /** A window also counts the requests that admitted transactions have yet to send. Returns the function that ends it. */
+  onTransaction(coordinator: string, keys: number, deadlineMs: number): (nowMs: number) => void {
+    const transaction = { coordinator, weight: weightOfTransaction(keys), endMs: deadlineMs };
+    this.transactions.push(transaction);
+    return (nowMs) => {
+      transaction.endMs = nowMs;
+    };
+  }
 
   onRequest(id: number, work: ReadOrWrite, frame: Frame, nowMs: number): void {
     const { from, to } = frame;
@@ -65,6 +81,10 @@ export class QueuedRequests {
 
   /** Returns whether enough requests to fill a window have waited at the node at some time since `sinceMs`. */
   hadQueue(coordinator: string, node: string, work: ReadOrWrite, sinceMs: number, nowMs: number): boolean {
+    const open = this.transactions.filter(
+      (each) => each.coordinator === coordinator && each.endMs >= sinceMs,
+    );
+    if (open.reduce((sum, { weight }) => sum + weight, 0) >= QUEUE_MIN) return true;
     const link = this.links.get(coordinator, node);
     return link !== undefined && (link.queuedMs[work] >= sinceMs || hasQueue(link, work, nowMs));
   }
