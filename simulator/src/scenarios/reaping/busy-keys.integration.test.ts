@@ -4,6 +4,7 @@
 import { type Context, emptyContext } from '@circlet/shared/causality/context.ts';
 import { describe, expect, it } from 'vitest';
 import { type RequestOptions, Story } from '../story.ts';
+import { Watcher } from '../watcher.ts';
 
 /** The duration of one reap round, including its waits. */
 const ROUND_MS = 200_000;
@@ -18,7 +19,7 @@ function busyCluster(identify: (n: number) => RequestOptions, pauseMs = 400) {
   const { world } = story;
   const lagging = story.owners.filter((owner) => owner !== story.preferences(story.key).lead).slice(0, 1);
   world.tap({ to: lagging, kind: 'merge' }, { delayMs: 900 });
-  const writer = { writes: 0, failed: 0, context: undefined as Context | undefined };
+  const writer = { writes: 0, failed: 0, isStopped: false, context: undefined as Context | undefined };
   const write = () =>
     story.put('p', `${++writer.writes}`, {
       ...identify(writer.writes),
@@ -26,7 +27,7 @@ function busyCluster(identify: (n: number) => RequestOptions, pauseMs = 400) {
       onResponse: ({ response }) => {
         if (response?.kind === 'written') writer.context = response.context;
         else writer.failed++;
-        world.time.after(pauseMs, write);
+        if (!writer.isStopped) world.time.after(pauseMs, write);
       },
     });
   const rounds = (count: number) => {
@@ -103,4 +104,36 @@ it('a tombstone that one owner has not pruned does not return beside the write t
   story.settle(30_000);
   const siblings = story.owners.map((owner) => story.stateAt(owner)?.siblings.length);
   expect(siblings).toEqual([1, 1, 1]);
+});
+
+// @rule 8
+it('a watch does not read a key over and over whose owner has restarted during a reap round', () => {
+  const { story, world, writer, write, rounds } = busyCluster((n) => ({
+    idempotencyKey: 'writer',
+    sequence: n,
+  }));
+  for (let n = 0; n < 5; n++)
+    writer.context = story.written(
+      story.put('p', `${n}`, {
+        idempotencyKey: `once-${n}`,
+        w: 3,
+        ...(writer.context && { context: writer.context }),
+      }),
+    );
+  write();
+  rounds(1);
+  const before = world.newest?.reaped?.atMs;
+  world.until(() => world.newest?.reaping !== undefined, ROUND_MS);
+  world.run(5_000);
+  writer.isStopped = true;
+  // The owner has agreed to the round, but hears of its end only after a restart.
+  world.until(() => world.newest?.reaped?.atMs !== before, ROUND_MS);
+  world.crash(story.B);
+  world.start(story.B);
+  world.run(10_000);
+  const reads = world.tap({ kind: 'read' }, 'watch');
+  new Watcher(story, { key: story.key, isPrefix: false }).connect('p');
+  story.response(story.get('p', { r: 3 }));
+  world.run(5_000);
+  expect(reads.seen).toBeLessThan(100);
 });

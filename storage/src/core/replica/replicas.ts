@@ -279,7 +279,10 @@ export class Replicas {
   write({ now }: Cycle, table: Table, at: Locator, before: StoredRow, row: Row): void {
     if (table === 'rows') {
       // This wakes the watches of the key. Their replies leave after the commit (rule 34).
-      const stamp = this.changes.recordWrite(at, row);
+      const stamp =
+        isRow(before) && this.prunesBackTo(before, at, row)
+          ? stampOf(before)
+          : this.changes.recordWrite(at, row);
       this.store.put('rows', at, encodeRowBriefly(row, stamp));
       this.pruner.busy?.recordWrite(at, before, this.epoch);
       if (before === 'corrupt') this.rows?.replaced(at);
@@ -289,6 +292,17 @@ export class Replicas {
       assert(this.hints !== undefined, 'a ready node has a hint ledger');
       this.hints.put(at, before, row);
     }
+  }
+
+  /**
+   * An owner that restarted during a reap round keeps superseded ids that the others prune on every access. Each read
+   * then repairs those others. If that woke a watch, its next read would do so again, without a pause.
+   */
+  private prunesBackTo(before: Row, at: Locator, row: Row): boolean {
+    const pruned = this.pruner.pruningFor(at, row)?.(stateOf(row));
+    return (
+      pruned !== undefined && stateFields(this.options.clusterKey, pruned, new Set()).digest === before.digest
+    );
   }
 
   /** Loads what is stored for a key, first pruning the row if the last reap round requires it. */
