@@ -34,6 +34,8 @@ const REMEMBERED_MS = { write: 62_000, read: 5_000 };
 
 /** The smallest window of a node. */
 const QUEUE_MIN = 16;
+/** Transactions that weigh so much at once fill a window, however their keys are spread over the nodes. */
+const BURST_MIN = 8 * QUEUE_MIN;
 
 /** The requests of one coordinator to one node. */
 interface Link {
@@ -46,6 +48,7 @@ interface Link {
 interface OpenTransaction {
   readonly coordinator: string;
   readonly weight: number;
+  readonly sentMs: number;
   endMs: number;
 }
 
@@ -55,8 +58,13 @@ export class QueuedRequests {
   private readonly transactions: OpenTransaction[] = [];
 
   /** A window also counts the requests that admitted transactions have yet to send. Returns the function that ends it. */
-  onTransaction(coordinator: string, keys: number, deadlineMs: number): (nowMs: number) => void {
-    const transaction = { coordinator, weight: weightOfTransaction(keys), endMs: deadlineMs };
+  onTransaction(
+    coordinator: string,
+    keys: number,
+    sentMs: number,
+    timeoutMs: number,
+  ): (nowMs: number) => void {
+    const transaction = { coordinator, weight: weightOfTransaction(keys), sentMs, endMs: sentMs + timeoutMs };
     this.transactions.push(transaction);
     return (nowMs) => {
       transaction.endMs = nowMs;
@@ -82,9 +90,9 @@ export class QueuedRequests {
   /** Returns whether enough requests to fill a window have waited at the node at some time since `sinceMs`. */
   hadQueue(coordinator: string, node: string, work: ReadOrWrite, sinceMs: number, nowMs: number): boolean {
     const open = this.transactions.filter(
-      (each) => each.coordinator === coordinator && each.endMs >= sinceMs,
+      (each) => each.coordinator === coordinator && each.sentMs <= sinceMs && sinceMs <= each.endMs,
     );
-    if (open.reduce((sum, { weight }) => sum + weight, 0) >= QUEUE_MIN) return true;
+    if (open.reduce((sum, { weight }) => sum + weight, 0) >= BURST_MIN) return true;
     const link = this.links.get(coordinator, node);
     return link !== undefined && (link.queuedMs[work] >= sinceMs || hasQueue(link, work, nowMs));
   }
