@@ -35,7 +35,7 @@ const REMEMBERED_MS = { write: 62_000, read: 5_000 };
 /** The smallest window of a node. */
 const QUEUE_MIN = 16;
 /** Transactions that weigh so much at once fill a window, however their keys are spread over the nodes. */
-const BURST_MIN = 8 * QUEUE_MIN;
+const BURST_MIN = 4 * QUEUE_MIN;
 
 /** The requests of one coordinator to one node. */
 interface Link {
