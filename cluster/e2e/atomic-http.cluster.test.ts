@@ -2,12 +2,12 @@ import { atomicKeysSchema, patchResultSchema } from '@circlet/api/atomic.ts';
 import { explanationSchema } from '@circlet/api/explanation.ts';
 import { problemSchema } from '@circlet/api/problems.ts';
 import { afterAll, beforeAll, expect, it, vi } from 'vitest';
-import { exportTo, type Receiver, startReceiver } from '../src/trace-viewer/receiver.ts';
-import { TraceStore } from '../src/trace-viewer/trace-store.ts';
+import { exportTo, type Receiver, startReceiver } from '../testing/trace-receiver.ts';
+import { ReceivedTraces } from '../testing/received-traces.ts';
 import { type LocalCluster, startLocalCluster } from '../testing/local-cluster.ts';
 import { until } from '../testing/until.ts';
 
-const traces = new TraceStore();
+const traces = new ReceivedTraces();
 let receiver: Receiver;
 let cluster: LocalCluster;
 let turn = 0;

@@ -242,26 +242,6 @@ it('"npm start" keeps its data across a restart', async () => {
   expect(await textAt(url, 'demo', 'kept')).toBe('kept');
 });
 
-it('"npm start -- --traces" serves the trace of a request to the console', async () => {
-  const [port = 0] = await freePorts(1);
-  start(process.execPath, [
-    join(ROOT, 'cluster/bin/start.mjs'),
-    '--data',
-    folder(),
-    '--port',
-    String(port),
-    '--traces',
-  ]);
-  const url = `http://127.0.0.1:${port}`;
-  await untilSucceeds('it serves', () => clientAt(url).put('b', 'k', 'v'));
-  const page = async () =>
-    await (await fetch(`${url}/dev/traces?q=commit`, { headers: { 'circlet-dev': '1' } })).text();
-  await until('a put with a commit span is listed', async () =>
-    (await page()).includes('PUT /v1/kv/{bucket}/{key}'),
-  );
-  expect((await fetch(`${url}/traces`)).headers.get('circlet-trace-id')).toMatch(/^[0-9a-f]{32}$/);
-});
-
 it('"npm start" reports a port conflict in one line', async () => {
   const data = folder();
   const [port = 0] = await freePorts(1);

@@ -3,8 +3,8 @@ import { connect } from 'node:net';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { changesIn, openStream } from '@circlet/coordinator/testing/event-stream.ts';
-import { exportTo, type Receiver, startReceiver } from '../src/trace-viewer/receiver.ts';
-import { TraceStore } from '../src/trace-viewer/trace-store.ts';
+import { exportTo, type Receiver, startReceiver } from '../testing/trace-receiver.ts';
+import { ReceivedTraces } from '../testing/received-traces.ts';
 import { afterAll, beforeAll, describe, expect, it, onTestFinished, vi } from 'vitest';
 import { bundle } from '../../tools/scripts/build/bundle.ts';
 import { embeddedConsole } from '../../tools/scripts/build/console.ts';
@@ -28,7 +28,7 @@ export const merge = (siblings, { key }) => {
   return Math.max(...siblings.map((sibling) => sibling.json()));
 };`;
 
-const traces = new TraceStore();
+const traces = new ReceivedTraces();
 let receiver: Receiver;
 let cluster: LocalCluster;
 let reconcilers: string;

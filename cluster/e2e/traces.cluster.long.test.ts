@@ -4,8 +4,9 @@ import type { AddressInfo } from 'node:net';
 import { join } from 'node:path';
 import { must } from '@circlet/shared/assert.ts';
 import { INSTRUMENTS, type Instrument } from '@circlet/otel/metrics/instruments.ts';
-import { exportTo, type Receiver, startReceiver } from '../src/trace-viewer/receiver.ts';
-import { type StoredSpan, TraceStore } from '../src/trace-viewer/trace-store.ts';
+import { exportTo, type Receiver, startReceiver } from '../testing/trace-receiver.ts';
+import type { TraceSpan } from '@circlet/api/dev.ts';
+import { ReceivedTraces } from '../testing/received-traces.ts';
 import { afterAll, beforeAll, beforeEach, describe, expect, it, onTestFinished } from 'vitest';
 import { circlet, circletOutput } from '../testing/circlet.ts';
 import { clientAt, failureOf, nodes, preferenceList, textAt } from '../testing/client.ts';
@@ -13,7 +14,7 @@ import { type LocalCluster, startLocalCluster } from '../testing/local-cluster.t
 import { until, untilSucceeds } from '../testing/until.ts';
 
 /** One trace from a client to SQLite, over real processes and a real bus. */
-const store = new TraceStore();
+const store = new ReceivedTraces();
 /** The raw exports, including the fields that the store drops. */
 const exported: string[] = [];
 let receiver: Receiver;
@@ -64,7 +65,7 @@ function treeOf(id: string, parent = CLIENT, depth = 0): readonly string[] {
     .flatMap((span) => [`${'  '.repeat(depth)}${lineOf(span)}`, ...treeOf(id, span.spanId, depth + 1)]);
 }
 
-function lineOf({ service, name, attributes }: StoredSpan): string {
+function lineOf({ service, name, attributes }: TraceSpan): string {
   const marks = ['circlet.hint', 'circlet.outcome'].flatMap((mark) => attributes[mark] ?? []);
   return [service.replace('circlet-', ''), name, ...marks.map(String)].join(' ');
 }
@@ -166,7 +167,7 @@ describe('traces', () => {
     await clientAt(url).put('b', 'sloppy', 'v', { w: 3, traceparent });
     expect(await settled(id, 11)).toContain(`    coordinator hint on ${fallback} for ${owner} true merged`);
     await cluster.supervisor.start(owner);
-    const isDelivery = (spans: readonly StoredSpan[]) =>
+    const isDelivery = (spans: readonly TraceSpan[]) =>
       spans.some(({ name, links }) => name === `hint handoff ${owner}` && links.includes(id));
     await until('the hint is delivered', () => Promise.resolve(store.all().some(isDelivery)));
     const delivery = must(store.all().find(isDelivery), 'the handoff trace is stored');
@@ -213,7 +214,7 @@ describe('traces', () => {
     } finally {
       process.kill(cluster.pid(owner), 'SIGCONT');
     }
-    const isLate = ({ attributes: spanAttributes }: StoredSpan) =>
+    const isLate = ({ attributes: spanAttributes }: TraceSpan) =>
       spanAttributes['circlet.node'] === owner &&
       spanAttributes['circlet.late'] === true &&
       spanAttributes['circlet.outcome'] !== 'none';

@@ -1,30 +1,63 @@
-import { exportTo, startReceiver } from './trace-viewer/receiver.ts';
-import { type StoredSpan, TraceStore } from './trace-viewer/trace-store.ts';
-import { startTraces } from '@circlet/otel/traces/start-traces.ts';
+import { SPAN_KINDS, type TraceSpan } from '@circlet/api/dev.ts';
+import { Sampler } from '@circlet/otel/traces/sampler.ts';
+import type { Span } from '@circlet/otel/traces/span.ts';
+import { wallOriginMs } from '@circlet/otel/traces/wall-origin.ts';
+import { processTracer, traceWith } from '@circlet/otel/traces/tracing.ts';
+import { TraceStore } from './trace-viewer/trace-store.ts';
 
-/** Tracing for `npm start -- --traces`. This module is loaded only with that flag. */
-const TRACES_MAX = 1_000;
+const EXPORT_VARIABLES = [
+  'OTEL_EXPORTER_OTLP_ENDPOINT',
+  'OTEL_EXPORTER_OTLP_TRACES_ENDPOINT',
+  'OTEL_TRACES_EXPORTER',
+];
 
 /** The console polls these routes, and their traces of one span would push out all others. */
 const POLLED = /^\/(?:v1\/cluster|v1\/access|v1\/usage|healthz)/;
 
 /**
- * Traces every request. If the environment names no collector, this process keeps the traces for the console
- * and returns their store.
+ * Starts tracing for `circlet dev`, and returns the store from which the console reads the traces. With `mayExport` and
+ * an exporter in the environment, they go there instead. Only that loads the SDK, which would slow the start.
  */
 export async function startLocalTraces(
+  mayExport: boolean,
   env: NodeJS.ProcessEnv = process.env,
 ): Promise<TraceStore | undefined> {
-  const hasCollector = ['OTEL_EXPORTER_OTLP_ENDPOINT', 'OTEL_EXPORTER_OTLP_TRACES_ENDPOINT'].some(
-    (name) => (env[name] ?? '') !== '',
-  );
-  const store = hasCollector ? undefined : new TraceStore(TRACES_MAX, (span) => !isPoll(span));
-  if (store !== undefined) Object.assign(env, exportTo(await startReceiver(store)));
-  await startTraces(env);
+  if (processTracer() !== undefined || env['OTEL_SDK_DISABLED']?.toLowerCase() === 'true') return undefined;
+  if (mayExport && EXPORT_VARIABLES.some((name) => (env[name] ?? '') !== '')) {
+    await (await import('@circlet/otel/traces/start-traces.ts')).startTraces(env);
+    return undefined;
+  }
+  const store = new TraceStore();
+  traceWith({
+    sampler: new Sampler(env),
+    end(span, endedMs = performance.now()) {
+      if (!isPoll(span)) store.add(shownSpanOf(span, endedMs));
+    },
+  });
   return store;
 }
 
-function isPoll({ attributes }: StoredSpan): boolean {
+function isPoll({ attributes }: Span): boolean {
   const route = attributes['http.route'];
   return typeof route === 'string' && POLLED.test(route);
+}
+
+function shownSpanOf(span: Span, endedMs: number): TraceSpan {
+  const originMs = wallOriginMs();
+  return {
+    traceId: span.traceId,
+    spanId: span.spanId,
+    parentSpanId: span.parentId,
+    name: span.name,
+    // The API's kinds begin with `internal`.
+    kind: SPAN_KINDS[span.kind + 1] ?? 'unspecified',
+    service: 'circlet',
+    instance: '',
+    startMs: originMs + span.beganMs,
+    endMs: originMs + endedMs,
+    attributes: span.attributes,
+    events: (span.events ?? []).map(({ name, atMs }) => ({ name, atMs: originMs + atMs })),
+    links: (span.links ?? []).map(({ traceId }) => traceId),
+    error: span.error,
+  };
 }

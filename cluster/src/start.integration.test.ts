@@ -4,8 +4,11 @@ import { mkdtempSync, readdirSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { promisify } from 'node:util';
+import type { TraceDetail, TraceSpan } from '@circlet/api/dev.ts';
 import { RELEASE } from '@circlet/shared/testing/releases.ts';
 import { expect, it, onTestFinished } from 'vitest';
+import { ReceivedTraces } from '../testing/received-traces.ts';
+import { exportTo, startReceiver } from '../testing/trace-receiver.ts';
 
 const START = join(import.meta.dirname, '../bin/start.mjs');
 const run = promisify(execFile);
@@ -36,6 +39,39 @@ it('a development cluster with --memory writes no file, and its banner shows how
   expect(await once(child, 'exit')).toEqual([0, null]);
   expect(readdirSync(cwd)).toEqual([]);
 });
+
+async function putThrough(flags: readonly string[], env: object) {
+  const child = spawn(process.execPath, [START, '--memory', '--port', '0', ...flags], {
+    env: { ...process.env, ...env },
+  });
+  onTestFinished(() => void child.kill('SIGKILL'));
+  const url = /http:\S+/.exec(String((await once(child.stdout, 'data'))[0]))?.[0];
+  const response = await fetch(`${url}/v1/kv/carts/ada`, { method: 'PUT', body: 'tea' });
+  return { url, traceId: response.headers.get('circlet-trace-id') ?? '' };
+}
+
+it("the console of a development cluster has a request's hops, and only --traces sends them to a collector", async () => {
+  const received = new ReceivedTraces();
+  const receiver = await startReceiver(received);
+  onTestFinished(() => receiver.close());
+  const [local, exporting] = await Promise.all([
+    putThrough([], exportTo(receiver)),
+    putThrough(['--traces'], exportTo(receiver)),
+  ]);
+  const hopsOf = (spans: readonly TraceSpan[]) => [
+    ...new Set(spans.map(({ kind, name }) => `${kind} ${name.split(' ')[0]}`).toSorted()),
+  ];
+  await expect
+    .poll(() => hopsOf(received.trace(exporting.traceId)), { timeout: 20_000 })
+    .toContain('server PUT');
+  const response = await fetch(`${local.url}/dev/traces/${local.traceId}`, {
+    headers: { 'circlet-dev': '1' },
+  });
+  const { spans } = (await response.json()) as TraceDetail;
+  expect(hopsOf(spans)).toContain('client commit');
+  await expect.poll(() => hopsOf(received.trace(exporting.traceId))).toEqual(hopsOf(spans));
+  expect(received.trace(local.traceId)).toEqual([]);
+}, 60_000);
 
 it('a development cluster refuses --data together with --memory', async () => {
   await expect(run(process.execPath, [START, '--memory', '--data', 'd'])).rejects.toMatchObject({

@@ -15,6 +15,7 @@ import { addDevRoutes } from './dev/routes.ts';
 import { startEmbedded } from './embedded.ts';
 import { isFree } from './free-ports.ts';
 import { ADMIN_PORT_AFTER } from './layout.ts';
+import { startLocalTraces } from './local-traces.ts';
 import { allowedHostsOption, parsed } from './option-parser.ts';
 import { wholeNumber } from './whole-number.ts';
 import { VERSION } from './version.ts';
@@ -41,7 +42,10 @@ const program = new Command('circlet dev')
   )
   .option('--port <n>', 'port of the HTTP API', wholeNumber(0, 65_535), 8080)
   .option('--reconcilers <dir>', 'modules that merge concurrent values (docs/concepts/reconciliation.md)')
-  .option('--traces', 'trace every request, and show the last ones in the console')
+  .option(
+    '--traces',
+    'send traces to the collector in OTEL_EXPORTER_OTLP_ENDPOINT, if set, instead of the console',
+  )
   .addOption(allowedHostsOption())
   .addOption(
     new Option('--cors-origins <origins>', 'origins of web pages that may call the API, separated by commas')
@@ -103,7 +107,7 @@ async function main(): Promise<void> {
   const drill = restore === undefined ? undefined : await import('./drill.ts');
   if (restore !== undefined) await drill?.restoreInto(resolve(data), restore);
   // Tracing starts before the pods, which check only once whether it is enabled.
-  const traced = traces && (await (await import('./local-traces.ts')).startLocalTraces());
+  const traced = await startLocalTraces(traces === true);
   const starting = startEmbedded({
     dataDir,
     host,

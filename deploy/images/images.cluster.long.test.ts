@@ -21,8 +21,8 @@ import { clientAt, textOf } from '@circlet/cluster/testing/client.ts';
 import { freePorts } from '@circlet/cluster/free-ports.ts';
 import { findNatsServer } from '@circlet/cluster/nats-server.ts';
 import { until, untilSucceeds } from '@circlet/cluster/testing/until.ts';
-import { exportTo, startReceiver } from '@circlet/cluster/trace-viewer/receiver.ts';
-import { TraceStore } from '@circlet/cluster/trace-viewer/trace-store.ts';
+import { exportTo, startReceiver } from '@circlet/cluster/testing/trace-receiver.ts';
+import { ReceivedTraces } from '@circlet/cluster/testing/received-traces.ts';
 import { must } from '@circlet/shared/assert.ts';
 import { afterAll, beforeAll, describe, expect, it, onTestFinished } from 'vitest';
 import { manifestsIn, workloadsOf } from '../testing/manifests.ts';
@@ -217,7 +217,7 @@ describe.skipIf(why !== '')('the images', () => {
       );
     };
 
-    const traces = new TraceStore();
+    const traces = new ReceivedTraces();
     const receiver = await startReceiver(traces);
     const start = (
       role: (typeof ROLES)[number],

@@ -1,135 +1,40 @@
-import { SPAN_KINDS, type TraceSpan } from '@circlet/api/dev.ts';
-import * as z from 'zod';
+import type { TraceSpan } from '@circlet/api/dev.ts';
 
-/** One span, reduced to the fields that the console shows. */
-export type StoredSpan = TraceSpan;
-
-interface Value {
-  readonly stringValue?: string | undefined;
-  readonly boolValue?: boolean | undefined;
-  readonly intValue?: string | number | undefined;
-  readonly doubleValue?: number | undefined;
-  readonly arrayValue?: { readonly values?: readonly Value[] | undefined } | undefined;
-}
-
-const value: z.ZodType<Value> = z.lazy(() =>
-  z.object({
-    stringValue: z.string().optional(),
-    boolValue: z.boolean().optional(),
-    intValue: z.union([z.string(), z.number()]).optional(),
-    doubleValue: z.number().optional(),
-    arrayValue: z.object({ values: z.array(value).optional() }).optional(),
-  }),
-);
-const attributes = z.array(z.object({ key: z.string(), value })).default([]);
-const nanos = z.coerce
-  .number()
-  .min(0)
-  .max(8e18)
-  .transform((ns) => ns / 1e6);
-const traceId = z.string().regex(/^[0-9a-f]{32}$/i);
-const span = z.object({
-  traceId,
-  spanId: z.string().regex(/^[0-9a-f]{16}$/i),
-  parentSpanId: z.string().optional(),
-  name: z.string(),
-  kind: z.int().min(0).max(5).default(0),
-  startTimeUnixNano: nanos,
-  endTimeUnixNano: nanos,
-  attributes,
-  events: z.array(z.object({ name: z.string(), timeUnixNano: nanos })).default([]),
-  links: z.array(z.object({ traceId })).default([]),
-  status: z.object({ code: z.int().optional(), message: z.string().optional() }).optional(),
-});
-
-/** ExportTraceServiceRequest (opentelemetry-proto, `trace_service.proto`). */
-const exportRequest = z.object({
-  resourceSpans: z
-    .array(
-      z.object({
-        resource: z.object({ attributes }).optional(),
-        scopeSpans: z.array(z.object({ spans: z.array(span).default([]) })).default([]),
-      }),
-    )
-    .default([]),
-});
-
-const ERROR = 2;
-const SPANS_MAX = 1_000;
+const SPANS_PER_TRACE_MAX = 1_000;
+/** About 25 MB. A put has about ten spans, so only large transactions and batches reach this limit. */
+const SPANS_MAX = 50_000;
 
 /** Keeps the most recent traces in memory. */
 export class TraceStore {
-  private readonly traces = new Map<string, StoredSpan[]>();
+  private readonly traces = new Map<string, TraceSpan[]>();
   private readonly tracesMax: number;
-  private readonly keeps: (span: StoredSpan) => boolean;
+  private spans = 0;
 
-  constructor(tracesMax = 200, keeps: (span: StoredSpan) => boolean = () => true) {
-    this.keeps = keeps;
+  constructor(tracesMax = 1_000) {
     this.tracesMax = tracesMax;
   }
 
-  /** Adds the spans of an OTLP export request in JSON. Throws ZodError if `body` is not one. */
-  take(body: unknown): void {
-    for (const { resource, scopeSpans } of exportRequest.parse(body).resourceSpans) {
-      const resourceAttributes = recordOf(resource?.attributes ?? []);
-      const origin = {
-        service: textOf(resourceAttributes['service.name']),
-        instance: textOf(resourceAttributes['service.instance.id']),
-      };
-      for (const { spans } of scopeSpans)
-        for (const each of spans) this.add({ ...storedOf(each), ...origin });
-    }
+  add(span: TraceSpan): void {
+    const spans = this.traces.get(span.traceId) ?? [];
+    if (spans.length === SPANS_PER_TRACE_MAX) return;
+    if (spans.push(span) === 1) this.traces.set(span.traceId, spans);
+    this.spans++;
+    while (this.traces.size > this.tracesMax || this.spans > SPANS_MAX) this.forgetOldest();
   }
 
   /** Returns all traces, newest first. */
-  all(): readonly (readonly StoredSpan[])[] {
+  all(): readonly (readonly TraceSpan[])[] {
     return [...this.traces.values()].toReversed();
   }
 
   /** Returns the spans of a trace by start time, or none if the trace is unknown. */
-  trace(id: string): readonly StoredSpan[] {
+  trace(id: string): readonly TraceSpan[] {
     return (this.traces.get(id) ?? []).toSorted((a, b) => a.startMs - b.startMs);
   }
 
-  private add(stored: StoredSpan): void {
-    if (!this.keeps(stored)) return;
-    let spans = this.traces.get(stored.traceId);
-    if (spans === undefined) {
-      spans = [];
-      this.traces.set(stored.traceId, spans);
-      const [oldest] = this.traces.keys();
-      if (this.traces.size > this.tracesMax && oldest !== undefined) this.traces.delete(oldest);
-    }
-    if (spans.length < SPANS_MAX) spans.push(stored);
+  private forgetOldest(): void {
+    const [id = ''] = this.traces.keys();
+    this.spans -= this.traces.get(id)?.length ?? 0;
+    this.traces.delete(id);
   }
-}
-
-function storedOf(received: z.infer<typeof span>): Omit<StoredSpan, 'service' | 'instance'> {
-  const { spanId, parentSpanId, name, kind, events, links, status } = received;
-  return {
-    traceId: received.traceId,
-    spanId,
-    parentSpanId: parentSpanId === '' ? undefined : parentSpanId,
-    name,
-    kind: SPAN_KINDS[kind] ?? 'unspecified',
-    startMs: received.startTimeUnixNano,
-    endMs: received.endTimeUnixNano,
-    attributes: recordOf(received.attributes),
-    events: events.map((event) => ({ name: event.name, atMs: event.timeUnixNano })),
-    links: links.map((link) => link.traceId),
-    error: status?.code === ERROR ? (status.message ?? 'error') : undefined,
-  };
-}
-
-function recordOf(pairs: z.infer<typeof attributes>): Record<string, unknown> {
-  return Object.fromEntries(pairs.map((pair) => [pair.key, plain(pair.value)]));
-}
-
-function plain({ stringValue, boolValue, intValue, doubleValue, arrayValue }: Value): unknown {
-  if (arrayValue !== undefined) return (arrayValue.values ?? []).map(plain);
-  return stringValue ?? boolValue ?? (intValue === undefined ? doubleValue : Number(intValue));
-}
-
-function textOf(attribute: unknown): string {
-  return typeof attribute === 'string' ? attribute : '';
 }

@@ -89,9 +89,4 @@ describe.skipIf(NO_CHROMIUM)('the page "Break it"', () => {
     await fetch(`${url}/v1/kv/break-it/cart?w=all`, { method: 'PUT', body });
     await expect.poll(carts(page), PATIENCE).toContain(body);
   }, 120_000);
-
-  it('without --traces, the traces page says how to turn tracing on', async () => {
-    const page = await open(`${url}/traces`);
-    expect(await page.locator('pre').textContent()).toBe('circlet dev --traces');
-  }, 120_000);
 });

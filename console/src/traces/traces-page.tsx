@@ -151,11 +151,12 @@ function NoTraces({ isDev }: { readonly isDev: boolean }): VNode {
     <Card title="The console has no traces to show">
       {isDev ? (
         <>
-          <p>To trace every request and see the traces here, restart the cluster with this flag:</p>
-          <pre>circlet dev --traces</pre>
+          <p>
+            This cluster sends its traces to a collector, or has tracing turned off. To see them here, restart
+            it without its <code>OTEL_</code> variables.
+          </p>
           <p class="muted">
-            If <code>OTEL_EXPORTER_OTLP_ENDPOINT</code> is set, the traces go to that collector instead. Add{' '}
-            <code>--jaeger-url URL</code> to link trace ids to Jaeger.
+            Or add <code>--jaeger-url URL</code> to link trace ids to Jaeger.
           </p>
         </>
       ) : (

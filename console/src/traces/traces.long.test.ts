@@ -3,7 +3,7 @@ import { browserForFile, expectToFit, NO_CHROMIUM, PATIENCE } from '../../testin
 import { devClusterForFile } from '../../testing/dev-cluster.ts';
 
 const [url, linked] = await Promise.all([
-  devClusterForFile('--traces'),
+  devClusterForFile(),
   devClusterForFile('--jaeger-url', 'http://127.0.0.1:16686/jaeger/'),
 ]);
 const open = browserForFile();

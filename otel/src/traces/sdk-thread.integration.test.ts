@@ -1,7 +1,7 @@
 import { SpanKind } from '@opentelemetry/api';
 import { describe, expect, it, onTestFinished, vi } from 'vitest';
-import { exportTo, startReceiver } from '@circlet/cluster/trace-viewer/receiver.ts';
-import { TraceStore } from '@circlet/cluster/trace-viewer/trace-store.ts';
+import { exportTo, startReceiver } from '@circlet/cluster/testing/trace-receiver.ts';
+import { ReceivedTraces } from '@circlet/cluster/testing/received-traces.ts';
 import { SdkThread } from './sdk-thread.ts';
 import { begin } from './span.ts';
 
@@ -9,7 +9,7 @@ const WITHIN_MS = 20_000;
 
 /** Starts an SDK thread that exports only when a batch is full or the thread is stopped. */
 async function started(env: NodeJS.ProcessEnv = {}) {
-  const store = new TraceStore(10_000);
+  const store = new ReceivedTraces(10_000);
   const receiver = await startReceiver(store);
   const warn = vi.fn<(...line: unknown[]) => void>();
   const quiet = {

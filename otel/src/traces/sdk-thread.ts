@@ -3,6 +3,7 @@ import type { Logger } from '../log.ts';
 import { Sampler } from './sampler.ts';
 import type { Span } from './span.ts';
 import type { Tracer } from './tracing.ts';
+import { wallOriginMs } from './wall-origin.ts';
 
 export interface Batch {
   /** JSON arrays of spans. JSON omits undefined attributes, and `replay` relies on that. */
@@ -39,7 +40,6 @@ export class SdkThread implements Tracer {
   private chunks: string[] = [];
   private spans: Span[] = [];
   private timer: NodeJS.Timeout | undefined;
-  private originMs = performance.timeOrigin;
   private warnedMs = Number.NEGATIVE_INFINITY;
   /** The latest periods whose spans may be lost. */
   private readonly losses: { readonly fromMs: number; untilMs: number }[] = [];
@@ -126,11 +126,8 @@ export class SdkThread implements Tracer {
       this.warn(this.hasFailed ? SDK_FAILED : 'the SDK does not keep up: sample fewer requests');
       return;
     }
-    // `performance.timeOrigin` is more precise than `Date.now()`, so keep it until the wall clock is stepped.
-    const originMs = Date.now() - performance.now();
-    if (Math.abs(originMs - this.originMs) > 2) this.originMs = originMs;
     Atomics.add(this.waiting, 0, count);
-    this.worker.postMessage({ chunks, originMs: this.originMs } satisfies Batch, []);
+    this.worker.postMessage({ chunks, originMs: wallOriginMs() } satisfies Batch, []);
   }
 
   /** A span is reported lost up to a delay and a timeout after it ended, and the next report takes as long again. */

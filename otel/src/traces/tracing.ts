@@ -15,7 +15,8 @@ export interface Tracer {
 }
 
 interface StoppableTracer extends Tracer {
-  stop(withinMs: number): Promise<void>;
+  /** Absent if no span waits to be sent. */
+  stop?(withinMs: number): Promise<void>;
 }
 
 let started: StoppableTracer | undefined;
@@ -34,7 +35,7 @@ export function processTracer(): Tracer | undefined {
  * not keep a pod from stopping.
  */
 export async function sendLastSpans(withinMs: number): Promise<void> {
-  await started?.stop(withinMs);
+  await started?.stop?.(withinMs);
 }
 
 /** The HTTP server span of the sampled request on whose behalf the current code runs. */

@@ -2,8 +2,8 @@ import { cpSync, existsSync, mkdirSync, readdirSync, readFileSync, writeFileSync
 import { join } from 'node:path';
 import { freePorts } from '@circlet/cluster/free-ports.ts';
 import { findNatsServer } from '@circlet/cluster/nats-server.ts';
-import { exportTo, startReceiver } from '@circlet/cluster/trace-viewer/receiver.ts';
-import { TraceStore } from '@circlet/cluster/trace-viewer/trace-store.ts';
+import { exportTo, startReceiver } from '@circlet/cluster/testing/trace-receiver.ts';
+import { ReceivedTraces } from '@circlet/cluster/testing/received-traces.ts';
 import { newSecrets } from '@circlet/shared/adapters/secrets.ts';
 import { must } from '@circlet/shared/assert.ts';
 import { platformPackage } from '@circlet/shared/find-node';
@@ -191,7 +191,7 @@ describe.each([
   it('the installed "circlet storage" and "circlet coordinator" form a traced cluster over NATS', async () => {
     const [nats, http, ...metrics] = await freePorts(6);
     writeFileSync(join(project, 'secrets'), newSecrets());
-    const traces = new TraceStore();
+    const traces = new ReceivedTraces();
     const env = {
       ...exportTo(await startReceiver(traces)),
       CIRCLET_SECRETS_FILE: 'secrets',

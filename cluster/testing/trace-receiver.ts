@@ -1,8 +1,7 @@
 import { createServer } from 'node:http';
 import type { AddressInfo } from 'node:net';
 import { json } from 'node:stream/consumers';
-import { isAllowedHost } from '@circlet/shared/config/allowed-hosts.ts';
-import type { TraceStore } from './trace-store.ts';
+import type { ReceivedTraces } from './received-traces.ts';
 
 /** A minimal trace collector on loopback. It accepts only OTLP over HTTP in JSON. */
 export interface Receiver {
@@ -11,14 +10,8 @@ export interface Receiver {
   close(): void;
 }
 
-export async function startReceiver(store: Pick<TraceStore, 'take'>): Promise<Receiver> {
+export async function startReceiver(store: Pick<ReceivedTraces, 'take'>): Promise<Receiver> {
   const server = createServer((request, response) => {
-    // Its only clients are pods, which are given its address, so it needs no further names.
-    if (!isAllowedHost(request.headers.host, [])) {
-      response.writeHead(403).end('The Host must be localhost or an IP address.\n');
-      return;
-    }
-    // Requiring JSON keeps web pages out: a cross-origin JSON request needs a preflight.
     const isJson = request.headers['content-type']?.startsWith('application/json') === true;
     if (request.method !== 'POST' || request.url !== '/v1/traces' || !isJson) {
       response.writeHead(404).end();
