@@ -17,7 +17,7 @@ import type { Invariant, Violation } from '../checks/violation.ts';
 import { SqliteDisk } from '../world/disks/sqlite-disk.ts';
 import type { Disk } from '../world/disk.ts';
 import { keyNamed, Story } from '../scenarios/story.ts';
-import type { Frame, Match } from '../world/tap.ts';
+import { type Frame, type Match, matches } from '../world/tap.ts';
 import type { World } from '../world/world.ts';
 import { AtomicClients } from './atomic/clients.ts';
 import { AtomicFinale } from './atomic/finale.ts';
@@ -178,8 +178,7 @@ class Run {
     const { world } = story;
     world.bus.hopMs = () => drawHopMs(plan, world.random.next);
     world.bus.archivesFrames = true;
-    const observe = (match: Match, onMessage: (message: Message, frame: Frame) => void) =>
-      world.tap({ ...match, where: (message, frame) => (onMessage(message, frame), false) }, 'watch');
+    const observe = (match: Match, onMessage: OnMessage) => world.tap(watching(match, onMessage), 'watch');
     observe(
       {
         from: world.coordinators,
@@ -207,10 +206,13 @@ class Run {
       observe({ kind: ['changes', 'changed'] }, (message, frame) => reports.onMessage(message, frame));
     }
     const queued = new QueuedRequests();
-    observe({ from: world.coordinators, kind: QUEUED_KINDS }, (message, frame) => {
+    const requests: Match = { from: world.coordinators, kind: QUEUED_KINDS };
+    const onRequest: OnMessage = (message, frame) => {
       if ('id' in message)
         queued.onRequest(message.id, message.kind === 'read' ? 'read' : 'write', frame, world.nowMs);
-    });
+    };
+    observe(requests, onRequest);
+    world.bus.onCutOff = (frame) => void matches(watching(requests, onRequest), frame);
     this.listen(world, watch, transfers, queued);
     this.keys = Array.from({ length: shape.keys }, (_, i) => {
       const name = `key-${i}`;
@@ -428,4 +430,11 @@ function isExpected(pod: string, alarm: string, disks: DiskFaults, hadOneReplica
   if (alarm === 'majority_lost')
     return hasTruncatedWal || rollbacks.pods.size > 0 || (wiped.size > 0 && hadOneReplica);
   return alarm === 'clock_jump';
+}
+
+type OnMessage = (message: Message, frame: Frame) => void;
+
+/** Returns a match that selects no frame, and reports each message that `match` would select. */
+function watching(match: Match, onMessage: OnMessage): Match {
+  return { ...match, where: (message, frame) => (onMessage(message, frame), false) };
 }

@@ -50,6 +50,8 @@ export class VirtualBus {
   weather: Weather = NO_FAULTS;
   /** Called for every frame that reaches a pod, before the pod sees it. */
   onDelivery: (frame: Frame) => void = () => undefined;
+  /** Called with each frame that a partition drops. No tap sees those. */
+  onCutOff: (frame: Frame) => void = () => undefined;
   /** Whether to archive a sample of the frames for `replay`. */
   archivesFrames = false;
   private readonly time: VirtualTime;
@@ -230,9 +232,9 @@ export class VirtualBus {
     for (const to of this.listeners.get(subject) ?? []) {
       if (!to.subscribed) continue;
       hasSubscriber = true;
-      if (this.partitions.size > 0 && this.partitions.has(`${from.id}>${to.id}`)) continue;
       const frame = new Frame(from.id, to.id, bytes);
-      if (this.taps.length === 0 || this.taps.every((tap) => tap.letsPass(frame))) this.carry(frame);
+      if (this.partitions.size > 0 && this.partitions.has(`${from.id}>${to.id}`)) this.onCutOff(frame);
+      else if (this.taps.length === 0 || this.taps.every((tap) => tap.letsPass(frame))) this.carry(frame);
     }
     if (hasSubscriber) return;
     this.hop(SERVER, from.id, () => from.process.run(() => from.listener?.undelivered(token)));
