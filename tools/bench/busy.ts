@@ -96,7 +96,7 @@ export const preset = new Command('bench:busy')
   });
 
 /** Each figure is under the name of its job and the rate of requests. */
-export async function measureBusy(options: Options, name = 'circlet', root?: string): Promise<Samples> {
+async function measureBusy(options: Options, name: string, root?: string): Promise<void> {
   const samples = new Samples();
   for (const rate of options.rates.map((text) => (text === '0' ? 0 : positive(text)))) {
     print(`${name}: ${options.keys} keys, ${rate} requests a second`);
@@ -104,7 +104,6 @@ export async function measureBusy(options: Options, name = 'circlet', root?: str
     const groups = Map.groupBy(options.only ?? Object.keys(JOBS), (job) => job === 'prune');
     for (const only of groups.values()) await measureJobs(root, rate, { ...options, only }, samples);
   }
-  return samples;
 }
 
 async function measureJobs(

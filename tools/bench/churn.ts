@@ -1,9 +1,8 @@
-import { statSync } from 'node:fs';
-import { join } from 'node:path';
 import { Command } from 'commander';
 import { BenchCluster, pathOf } from './runner/cluster.ts';
 import { againstOption, checkoutsOf, positive } from './runner/flags.ts';
 import { expectStatus, measureAll } from './runner/load.ts';
+import { bytesOfStoreIn } from './runner/node-stores.ts';
 import { print, tablePrinter } from './runner/report.ts';
 
 type Options = Record<'rate' | 'bytes' | 'ttl' | 'seconds', number> & { readonly against?: string };
@@ -30,7 +29,6 @@ export const preset = new Command('bench:churn')
 
 async function churn(root: string | undefined, { rate, bytes, ttl, seconds }: Options): Promise<void> {
   await using cluster = await BenchCluster.start(CLIENTS, { root });
-  const files = cluster.local.layout.storage.map(({ dataDir }) => join(dataDir, 'store.sqlite'));
   const value = Buffer.alloc(bytes, 1);
   const writtenAtMs: number[] = [];
   const run = async (client: number): Promise<void> => {
@@ -43,7 +41,7 @@ async function churn(root: string | undefined, { rate, bytes, ttl, seconds }: Op
     await measureAll({ clients: CLIENTS, operations: (rate * seconds) / SAMPLES, perSecond: rate, run });
     const nowMs = performance.now();
     const live = bytes * writtenAtMs.filter((ms) => ms > nowMs - 1000 * ttl).length;
-    const stored = Math.max(...files.map((file) => statSync(file).size));
+    const stored = Math.max(...cluster.local.layout.storage.map(({ dataDir }) => bytesOfStoreIn(dataDir)));
     printRow({
       seconds: (nowMs - beganMs) / 1000,
       'written, MB': megabytes(bytes * writtenAtMs.length),

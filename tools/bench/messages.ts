@@ -43,7 +43,7 @@ export const preset = new Command('bench:messages')
     for (const storage of nodes) countMessages(storage, options);
   });
 
-export function countMessages(storage: number, options: Options): readonly Row[] {
+function countMessages(storage: number, options: Options): void {
   const { keys } = options;
   const vnodes = Math.max(256, 2 ** Math.ceil(Math.log2(3 * storage)));
   // The puts of the first round with a zone down fill about a third of the room for hints.
@@ -87,7 +87,6 @@ export function countMessages(storage: number, options: Options): readonly Row[]
   if (held > 0)
     print(`When the zone returns, each of ${held} hints is read ${(hints / held).toFixed(1)} times.`);
   print(chancesOf(must(world.newest, 'a topology')));
-  return rows;
 }
 
 function rowsOf(story: Story, state: string, { keys, seconds }: Options): readonly Row[] {

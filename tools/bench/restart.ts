@@ -1,17 +1,16 @@
 import { execFileSync } from 'node:child_process';
 import { randomInt } from 'node:crypto';
-import { statSync } from 'node:fs';
 import { join } from 'node:path';
 import { setTimeout } from 'node:timers/promises';
 import { clientAt } from '@circlet/cluster/testing/client.ts';
 import { LEAVES } from '@circlet/shared/merkle/tree.ts';
-import { SqliteStore } from '@circlet/storage/sqlite/sqlite-store.ts';
 import { Command } from 'commander';
 import { VICTIM } from './runner/background.ts';
 import { BenchCluster } from './runner/cluster.ts';
 import { locate } from './runner/filled-store.ts';
 import { againstOption, checkoutsOf, positive } from './runner/flags.ts';
 import { type Load, loadUntil } from './runner/load.ts';
+import { bytesOfStoreIn, openStoreIn } from './runner/node-stores.ts';
 import { print } from './runner/report.ts';
 
 type Options = Record<'keys' | 'away' | 'rate', number> & { against?: string };
@@ -43,7 +42,7 @@ async function measureRestart({ keys, away, rate }: Options, name: string, root?
   const vnodes = 2 ** Math.max(0, Math.round(Math.log2(keys / LEAVES / ROWS_PER_LEAF)));
   print(`${name}: filling ${keys} keys into ${vnodes} vnodes`);
   await using cluster = await BenchCluster.start(CONNECTIONS, { root, vnodes });
-  await cluster.fill(keys, VALUE.length, 'random');
+  await cluster.fill(keys, VALUE.length);
   await limitCaches(cluster);
   const { supervisor } = cluster.local;
   const written: number[] = [];
@@ -70,14 +69,14 @@ async function measureRestart({ keys, away, rate }: Options, name: string, root?
   );
 
   await supervisor.stop(VICTIM);
-  const store = new SqliteStore({ path: storeOf(cluster), cacheKiB: 1024 });
+  const store = await openStoreIn(dataDirOf(cluster), 1024);
   const lacking = missed.filter((key) => store.get('rows', locate(key)).kind !== 'found');
   store.close();
   print(`  the node then lacks ${lacking.length} of the ${missed.length} keys that it missed`);
   if (root === undefined && lacking.length + load.failures > 0) process.exitCode = 1;
 }
 
-/** The library stands in for the kernel's cache. SQLite's own is half as large, and holds mostly the same pages. */
+/** The library stands in for the kernel's cache. The engine's own is half as large, and holds mostly the same pages. */
 async function limitCaches(cluster: BenchCluster): Promise<void> {
   const library = join(cluster.local.layout.shape.dataDir, 'cold-reads.so');
   execFileSync('cc', [
@@ -88,7 +87,7 @@ async function limitCaches(cluster: BenchCluster): Promise<void> {
     library,
     join(import.meta.dirname, 'volume/cold-reads.c'),
   ]);
-  const pages = Math.ceil(statSync(storeOf(cluster)).size / PAGE_BYTES / STORE_PER_CACHE);
+  const pages = Math.ceil(bytesOfStoreIn(dataDirOf(cluster)) / PAGE_BYTES / STORE_PER_CACHE);
   const storage = {
     LD_PRELOAD: library,
     COLD_READS: library,
@@ -112,5 +111,5 @@ async function secondsToCatchUp(cluster: BenchCluster, away: number): Promise<nu
   }
 }
 
-const storeOf = ({ local }: BenchCluster): string => join(local.layout.shape.dataDir, VICTIM, 'store.sqlite');
+const dataDirOf = ({ local }: BenchCluster): string => join(local.layout.shape.dataDir, VICTIM);
 const describe = ({ p99Ms, failures }: Load): string => `p99 ${p99Ms.toFixed(1)} ms, ${failures} failed`;

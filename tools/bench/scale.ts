@@ -41,7 +41,7 @@ export const preset = new Command('bench:scale')
     print(['', ...summary].join('\n'));
   });
 
-export async function measureScale(options: Options): Promise<Samples> {
+async function measureScale(options: Options): Promise<Samples> {
   await using running = new AsyncDisposableStack();
   const start = async () =>
     running.use(

@@ -80,7 +80,7 @@ function components({ isTrial, hasJaeger, source, ingress: { kind } }: Choices):
     ...['prometheus', 'nats-tls', 'network-policies'].map(component),
     !isTrial && component('autoscaler'),
     !isTrial &&
-      `  # Saves traffic between zones, but needs six coordinators and an even load: docs/operations/sizing.md.\n  # ${component('zone-routing').trim()}`,
+      `  # Saves traffic between zones, but needs six coordinators and an even load: docs/operations/zones.md.\n  # ${component('zone-routing').trim()}`,
     kind !== 'none' && component(kind === 'gateway' ? 'gateway' : 'ingress'),
     '  # Add further components, such as those for backups, here: "https" patches what comes before it.',
     source !== undefined &&

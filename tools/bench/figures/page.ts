@@ -16,11 +16,11 @@ const TABLE = /^<!-- table: ([\w-]+) -->\n(?:\n(?:\|.*\n)+)?/gm;
 
 /** Returns the page and its charts, by their paths. */
 export function filesOf(page: string, run: Run, sections: readonly Section[]): ReadonlyMap<string, string> {
-  const tables: Record<string, string> = { setup: setupTableOf(run) };
+  const tables: Record<string, string> = { setup: setupTableOf(run, sections) };
   const files = new Map<string, string>();
   for (const section of sections) {
     const samples = new Samples(
-      Object.entries(must(run.sections[section.name], `${section.name} was measured`)),
+      Object.entries(must(run[section.name], `${section.name} was measured`).figures),
     );
     Object.assign(tables, section.tables(samples));
     if (section.chart) files.set(join(CHARTS, `${section.name}.svg`), section.chart(samples));
@@ -37,10 +37,19 @@ export function withTables(page: string, tables: Readonly<Record<string, string>
   return page.replaceAll(TABLE, (_, name: string) => `<!-- table: ${name} -->\n\n${tables[name]}\n`);
 }
 
-function setupTableOf({ version, commit, machine }: Run): string {
-  const { cpu, cores, memoryGiB, node, nats, etcd } = machine;
+/** Sections that were measured alike share a row. */
+function setupTableOf(run: Run, sections: readonly Section[]): string {
+  const cellsOf = (name: string) => {
+    const { version, commit, machine } = must(run[name], `${name} was measured`);
+    const { cpu, cores, memoryGiB, node, nats, etcd } = machine;
+    return [`${version}, commit ${commit}`, `${cores} cores of ${cpu}, ${memoryGiB} GiB`, node, nats, etcd];
+  };
+  const groups = Map.groupBy(
+    sections.map(({ name }) => name),
+    (name) => cellsOf(name).join(),
+  );
   return markdownTable(
-    ['Circlet', 'Machine', 'Node', 'nats-server', 'etcd'],
-    [[`${version}, commit ${commit}`, `${cores} cores of ${cpu}, ${memoryGiB} GiB`, node, nats, etcd]],
+    ['Sections', 'Circlet', 'Machine', 'Node', 'nats-server', 'etcd'],
+    [...groups.values()].map((names) => [names.join(', '), ...cellsOf(names[0] ?? '')]),
   );
 }

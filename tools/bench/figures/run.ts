@@ -1,5 +1,5 @@
 import { execFileSync, spawnSync } from 'node:child_process';
-import { existsSync, readFileSync, renameSync, writeFileSync } from 'node:fs';
+import { readFileSync, renameSync, writeFileSync } from 'node:fs';
 import { availableParallelism, cpus, totalmem } from 'node:os';
 import { isDeepStrictEqual } from 'node:util';
 import { findNatsServer, NATS_SERVER_MISSING } from '@circlet/cluster/nats-server.ts';
@@ -8,7 +8,7 @@ import manifest from '../../../package.json' with { type: 'json' };
 import { ROOT } from '../../docs/repository-files.ts';
 import { findProgram } from '../../scripts/ensure-programs.ts';
 
-/** What a run was measured on. Figures of different setups never share the page. */
+/** What a section was measured on. */
 export interface Setup {
   readonly version: string;
   readonly commit: string;
@@ -17,10 +17,8 @@ export interface Setup {
   >;
 }
 
-/** The sections that are finished, each with the rounds of its figures. */
-export interface Run extends Setup {
-  readonly sections: Record<string, Readonly<Record<string, number[]>>>;
-}
+/** Each section by its name, with the rounds of its figures. */
+export type Run = Record<string, Setup & { readonly figures: Readonly<Record<string, number[]>> }>;
 
 /** The code whose speed is measured. */
 const MEASURED = ['coordinator/src', 'storage/src', 'shared/src', 'otel/src', 'client/src', ':!*.test.ts'];
@@ -44,25 +42,16 @@ export function currentSetup(): Setup {
   return { version: manifest.version, commit, machine };
 }
 
-/** Goes on with the saved run if it measured the same code on the same machine, and otherwise begins a new one. */
-export function resumed(saved: Run | undefined, setup: Setup, isSameCode = isCodeOf): Run {
-  const isSame =
+/** Returns whether a saved section has measured the same code on the same machine. */
+export function isCurrent(saved: Setup | undefined, setup: Setup, isSameCode = isCodeOf): boolean {
+  return (
     saved?.version === setup.version &&
     isDeepStrictEqual(saved.machine, setup.machine) &&
-    isSameCode(saved.commit);
-  return isSame ? saved : { ...setup, sections: {} };
+    isSameCode(saved.commit)
+  );
 }
 
-export function readRun(file: string): Run | undefined {
-  if (!existsSync(file)) return undefined;
-  try {
-    return JSON.parse(readFileSync(file, 'utf8')) as Run;
-  } catch (cause) {
-    throw new Error(`${file} cannot be read (${(cause as Error).message}). Delete it to start anew`, {
-      cause,
-    });
-  }
-}
+export const readRun = (file: string): Run => JSON.parse(readFileSync(file, 'utf8')) as Run;
 
 const shortened = (_: string, value: unknown) =>
   typeof value === 'number' ? Number(value.toPrecision(5)) : value;

@@ -42,6 +42,13 @@ export async function circletTarget(name: string, cluster: BenchCluster): Promis
     return results;
   }
 
+  async function untilHealthy(): Promise<void> {
+    for (const client of local.urls.keys())
+      await untilSucceeds('every node responds to every coordinator', async () =>
+        expectStatus(await http.request(client, 'GET', '/v1/kv/bench/absent?r=all&pr=all'), 404),
+      );
+  }
+
   return {
     name,
     get servers() {
@@ -81,6 +88,13 @@ export async function circletTarget(name: string, cluster: BenchCluster): Promis
         await until('the refill ends', async () => !(await isMoving()), REFILL_WITHIN_MS);
       };
     },
+    async restart(change) {
+      for (const node of layout.storage) await supervisor.stop(node.name);
+      for (const { dataDir } of layout.storage) change(dataDir);
+      await Promise.all(layout.storage.map((node) => supervisor.start(node.name)));
+      await untilHealthy();
+      await cluster.untilIdle();
+    },
     writers() {
       const bucket = connect({ url: local.urls }).bucket('bench', { format: 'bytes' });
       const atomic = connect({ url: local.urls }).atomic('bench', { format: 'bytes' });
@@ -99,12 +113,7 @@ export async function circletTarget(name: string, cluster: BenchCluster): Promis
         }),
       })),
     ),
-    async untilHealthy() {
-      for (const client of local.urls.keys())
-        await untilSucceeds('every node responds to every coordinator', async () =>
-          expectStatus(await http.request(client, 'GET', '/v1/kv/bench/absent?r=all&pr=all'), 404),
-        );
-    },
+    untilHealthy,
     [Symbol.asyncDispose]: () => cluster[Symbol.asyncDispose](),
   };
 }

@@ -166,6 +166,7 @@ export async function startEtcd(program: string, isSecure = false): Promise<Targ
   if (isSecure) metadata.set('token', await enableAuthentication(post, await memberIn('leader')));
 
   const running = stack.move();
+  let compacted = '';
   return {
     name: 'etcd',
     isCompiledAhead: true,
@@ -183,11 +184,17 @@ export async function startEtcd(program: string, isSecure = false): Promise<Targ
     },
     get: (client, key) => getKey(call, client, Buffer.from(nameOf(key))),
     async compact() {
-      // A key that changes makes the revision one that has not been compacted yet.
-      await call(0, 'Put', { key: Buffer.from('ready') });
       const leader = await memberIn('leader');
       const { header } = (await post(leader, 'maintenance/status', {})) as Status;
-      await post(leader, 'kv/compaction', { revision: header.revision, physical: true });
+      if (header.revision === compacted) return;
+      compacted = header.revision;
+      await post(leader, 'kv/compaction', { revision: compacted, physical: true });
+    },
+    async restart(change) {
+      for (const { name } of members) await processes.kill(name);
+      for (const { name } of members) change(join(processes.directory, name));
+      for (const member of members) start(member, 'existing');
+      await untilHealthy();
     },
     atomic: atomicTargetOf(call),
     watches: watchTargetOf(stubs, call),

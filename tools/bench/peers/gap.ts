@@ -91,6 +91,8 @@ async function disruptInTurn(
     for (const { kind, choose } of victims) {
       await target.untilHealthy();
       await target.compact?.();
+      // The process that the last fault restarted is still compiling, and catching up.
+      await target.cluster?.untilIdle();
       const outages = await disrupt(await choose(), fault, writers, options);
       for (const { client, gapMs, slowestMs, timeline, errors } of outages) {
         const name = `${target.name} ${kind} ${fault}, ${client} client`;

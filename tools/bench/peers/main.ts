@@ -1,7 +1,7 @@
 import { Command, Option } from 'commander';
-import { peakMiB } from '../runner/cpu.ts';
+import { cpuUs, peakMiB } from '../runner/cpu.ts';
 import { positive } from '../runner/flags.ts';
-import { measureAndPrint } from '../runner/load.ts';
+import { measureAndPrint, type Phase, type PhaseResult } from '../runner/load.ts';
 import { print, printTable, type Row } from '../runner/report.ts';
 import { inTurn, runRounds, Samples } from '../runner/rounds.ts';
 import { measureOnVolumes, VOLUME_NAMES, type VolumeOptions, withVolumeOptions } from '../volume/main.ts';
@@ -9,7 +9,7 @@ import { atomicLoadsOf, atomicWorkloadsOf } from './atomic-workloads.ts';
 import { BUSY_REBUILD_ROW, busyRebuild, REBUILD_ROWS, rebuild } from './rebuild.ts';
 import { storesOf, withStoreOptions } from './stores.ts';
 import type { Target, WatchTarget } from './target.ts';
-import { untilCompiled } from './warm-up.ts';
+import { untilCompiled, untilSteady } from './warm-up.ts';
 import { watchWorkloadsOf } from './watch-workloads.ts';
 import { loadsOf, type Sizes, smallLoadOf, type Workload, workloadsOf } from './workloads.ts';
 
@@ -97,7 +97,10 @@ export async function measureRequests(
     print(`loading ${options.keys} ${stage.keys} of ${options.valueBytes} bytes`);
     for (const target of targets)
       for (const load of stage.loadsOf(options, target))
-        await measureAndPrint(`${target.name} ${load.name}`, target.servers, load);
+        samples.add(
+          `${target.name} ${load.name}`,
+          (await measureWithCompaction(target, load.name, load)).serverCpuUs,
+        );
     for (const target of targets) await warmUp(target, workloads);
     samples.include(await compete(targets, workloads, options.rounds));
     rows.push(...workloads.map((workload) => summaryOf(workload, targets, samples)));
@@ -133,7 +136,7 @@ async function measureRebuilds(
 }
 
 /** Uses new stores, and drops a first round in which Circlet's code is compiled. */
-export async function measureWatches(
+async function measureWatches(
   stores: Stores,
   isChosen: (name: string) => boolean,
   options: Rounds,
@@ -169,14 +172,23 @@ export async function measureWatches(
   return { rows, samples };
 }
 
-/** Runs each workload once, and on a JVM until it is compiled. */
 function warmUp(target: Target, workloads: readonly Workload[]): Promise<void> {
-  return untilCompiled(target, async () => {
+  const pass = async () => {
     for (const workload of workloads) {
       const phase = workload.phaseOf(target);
-      if (phase !== undefined) await measureAndPrint(`${target.name} warm-up`, target.servers, phase);
+      if (phase !== undefined) await measureWithCompaction(target, 'warm-up', phase);
     }
-  });
+  };
+  return target.cluster === undefined ? untilCompiled(target, pass) : untilSteady(target, pass);
+}
+
+/** The CPU time includes the compaction of what the phase has written. */
+async function measureWithCompaction(target: Target, name: string, phase: Phase): Promise<PhaseResult> {
+  const result = await measureAndPrint(`${target.name} ${name}`, target.servers, phase);
+  const pids = Object.values(target.servers).flat();
+  const beforeUs = cpuUs(pids);
+  await target.compact?.();
+  return { ...result, serverCpuUs: result.serverCpuUs + (cpuUs(pids) - beforeUs) / result.done };
 }
 
 function compete(
@@ -191,9 +203,11 @@ function compete(
         const phase = workload.phaseOf(target);
         const name = `${target.name} ${workload.name}`;
         if (phase === undefined) continue;
-        await target.compact?.();
-        const result = await measureAndPrint(name, target.servers, phase);
+        const result = await measureWithCompaction(target, workload.name, phase);
         samples.add(name, result[workload.metric]);
+        const { perSecond: rate, p50Ms: p50, p99Ms: p99, idleShare: idle } = result;
+        for (const [figure, value] of Object.entries({ rate, p50, p99, idle }))
+          samples.add(`${name}, ${figure}`, value);
         for (const [role, us] of Object.entries(result.cpuUsByRole))
           samples.add(`${name}, CPU of ${role}`, us);
       }

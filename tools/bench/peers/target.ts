@@ -13,7 +13,7 @@ export interface Target {
   get(client: number, key: number): Promise<unknown>;
   /** A put that needs no context. Undefined if every put of the store is one. */
   readonly replace?: (client: number, key: number, value: Buffer) => Promise<void>;
-  /** Drops the history that earlier phases have left. It runs before each phase, and is not measured. */
+  /** Drops the history that writes have left since the last call. */
   readonly compact?: () => Promise<void>;
   /** Undefined if the store is measured with single operations only. */
   readonly batch?: {
@@ -33,6 +33,8 @@ export interface Target {
    * that begins to receive data, and resolves when the store reports it complete.
    */
   wipeNode(): Promise<(onTransfer: () => void) => Promise<void>>;
+  /** Stops the storage processes, calls `change` with the data directory of each, and starts them again. */
+  restart?(change: (dataDir: string) => void): Promise<void>;
   /** Clients that know all servers and fail over, by a name for their settings. */
   writers(): Readonly<Record<string, Writer>>;
   /** The processes to disrupt in turn. Each is chosen just before its fault, because roles move. */

@@ -27,7 +27,9 @@ const BATCH_OPERATIONS = 64;
 const BATCH_CLIENTS = 8;
 const LARGE_BYTES = 64 * 1024;
 const LARGE_CLIENTS = 16;
-const STEADY_PER_SECOND = 500;
+/** This leaves half of a machine with two cores idle. */
+export const STEADY_PER_SECOND = 120;
+const STEADY_MS_MAX = 3_000;
 
 /** Returns the phases that store every key that `workloadsOf` reads. */
 export function loadsOf(sizes: Sizes, target: Target): readonly Load[] {
@@ -111,7 +113,8 @@ export function workloadsOf(sizes: Sizes): readonly Workload[] {
       metric,
       phaseOf: (target) => ({
         clients,
-        operations: share(10),
+        operations: share(2),
+        msMax: STEADY_MS_MAX,
         perSecond: STEADY_PER_SECOND,
         run: (client, n) => (n % 2 === 0 ? put : get)(target)(client),
       }),

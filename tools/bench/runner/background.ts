@@ -25,7 +25,7 @@ export async function begin(cluster: BenchCluster, node: string): Promise<void> 
 }
 
 /** Plans the join of running nodes, and commits that plan. */
-export async function commitJoin(cluster: BenchCluster, names: readonly string[]): Promise<void> {
+async function commitJoin(cluster: BenchCluster, names: readonly string[]): Promise<void> {
   const [headers, body] = [{ 'content-type': 'application/json' }, JSON.stringify({ verb: 'join', names })];
   const post = (path: string) =>
     clientAt(adminOf(cluster)).request({ method: 'POST', path, headers, body, timeoutMs: 25_000 });

@@ -6,7 +6,7 @@ import { until, untilSucceeds } from '@circlet/cluster/testing/until.ts';
 import { ContextTokens } from '@circlet/coordinator/service/context-token.ts';
 import { readSecrets } from '@circlet/shared/adapters/secrets.ts';
 import { cpuUs } from './cpu.ts';
-import { type FillOrder, fillStores, locate, nameOf } from './filled-store.ts';
+import { fillStores, locate, nameOf } from './filled-store.ts';
 import { type BenchResponse, Client, type Credentials, expectStatus } from './load.ts';
 
 /** A key of the bucket `bench`: a name, or the number of a filled key. */
@@ -82,7 +82,7 @@ export class BenchCluster {
   }
 
   /** Gives the first `pods` storage nodes the keys 0 to `keys` - 1, each with this value, and restarts them. */
-  async copyToKeys(keys: number, value: Buffer, pods?: number, order?: FillOrder): Promise<void> {
+  async copyToKeys(keys: number, value: Buffer, pods?: number): Promise<void> {
     const { layout, supervisor } = this.local;
     const filled = layout.storage.slice(0, pods);
     expectStatus(await this.http.request(0, 'PUT', `${pathOf(0)}?w=all`, value), 204);
@@ -90,17 +90,16 @@ export class BenchCluster {
     await fillStores(
       filled.map(({ dataDir }) => dataDir),
       keys,
-      order,
     );
     await Promise.all(filled.map(({ name }) => supervisor.start(name)));
     await untilSucceeds('every owner responds again', () => this.get(0, 0, '?r=all'), 60_000);
   }
 
   /** Fills every store, and waits until the pods have built their Merkle trees from the rows and are idle. */
-  async fill(keys: number, valueBytes: number, order?: FillOrder): Promise<void> {
+  async fill(keys: number, valueBytes: number): Promise<void> {
     const names = this.local.layout.storage.map(({ name }) => name);
     for (const name of names) await this.untilTreesBuilt(name, 1);
-    await this.copyToKeys(keys, Buffer.alloc(valueBytes, 7), names.length, order);
+    await this.copyToKeys(keys, Buffer.alloc(valueBytes, 7), names.length);
     for (const name of names) await this.untilTreesBuilt(name, 2);
     await this.untilIdle();
   }

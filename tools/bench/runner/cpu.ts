@@ -1,5 +1,6 @@
 import { execFileSync } from 'node:child_process';
 import { readFileSync } from 'node:fs';
+import { cpus } from 'node:os';
 
 /**
  * Resource usage of processes, read from /proc (Linux only). CPU time is more stable than throughput on a
@@ -32,6 +33,11 @@ export function childrenCpuUs(): number {
   const stat = readFileSync('/proc/self/stat', 'utf8');
   const fields = stat.slice(stat.lastIndexOf(')') + 2).split(' ');
   return (Number(fields[13]) + Number(fields[14])) * TICK_US;
+}
+
+export function idleMsPerCore(): number {
+  const cores = cpus();
+  return cores.reduce((sum, { times }) => sum + times.idle, 0) / cores.length;
 }
 
 /** Returns the peak resident memory of the process. */

@@ -1,7 +1,7 @@
 import { setTimeout } from 'node:timers/promises';
 import { createSecureContext } from 'node:tls';
 import { Pool } from 'undici';
-import { cpuUs, deviceFlushes } from './cpu.ts';
+import { cpuUs, deviceFlushes, idleMsPerCore } from './cpu.ts';
 import { print } from './report.ts';
 import { quantile } from './statistics.ts';
 
@@ -24,10 +24,14 @@ export interface Phase {
 
 export interface PhaseResult {
   readonly errors: readonly unknown[];
+  /** The operations that succeeded. */
+  readonly done: number;
   readonly perSecond: number;
   readonly serverCpuUs: number;
   readonly cpuUsByRole: Readonly<Record<string, number>>;
   readonly flushesPerOperation: number;
+  /** The part of the machine's CPU time that nothing used. */
+  readonly idleShare: number;
   readonly p50Ms: number;
   readonly p99Ms: number;
   readonly p999Ms: number;
@@ -42,6 +46,7 @@ export async function measure(phase: Phase, servers: Servers = {}): Promise<Phas
   const used = () => Object.entries(servers).map(([role, pids]) => [role, cpuUs(pids)] as const);
   const cpuBefore = new Map(used());
   const flushesBefore = deviceFlushes();
+  const idleBeforeMs = idleMsPerCore();
   const startMs = performance.now();
   let arrivalMs = startMs;
   const client = async (number: number): Promise<void> => {
@@ -66,10 +71,12 @@ export async function measure(phase: Phase, servers: Servers = {}): Promise<Phas
   const byRole = used().map(([role, us]) => [role, (us - (cpuBefore.get(role) ?? 0)) / done] as const);
   return {
     errors,
+    done,
     perSecond: (latencies.length * operationsPerRun) / seconds,
     serverCpuUs: byRole.reduce((sum, [, us]) => sum + us, 0),
     cpuUsByRole: Object.fromEntries(byRole),
     flushesPerOperation: (deviceFlushes() - flushesBefore) / done,
+    idleShare: (idleMsPerCore() - idleBeforeMs) / 1_000 / seconds,
     p50Ms: quantile(latencies, 0.5),
     p99Ms: quantile(latencies, 0.99),
     p999Ms: quantile(latencies, 0.999),

@@ -32,7 +32,10 @@ export class IdleKeys {
   take(): number {
     const { keys } = this;
     if (keys.length === 0) throw new Error('there are more clients than keys');
-    return keys.splice(randomInt(keys.length), 1)[0] as number;
+    const at = randomInt(keys.length);
+    const key = keys[at] as number;
+    keys.copyWithin(at, -1).pop();
+    return key;
   }
 
   give(key: number): void {

@@ -8,7 +8,6 @@ import type { AtomicTarget, Target } from '../peers/target.ts';
 import { aboveZero, checkoutsOf, positive } from '../runner/flags.ts';
 import { measureAll } from '../runner/load.ts';
 import { print } from '../runner/report.ts';
-import { Samples } from '../runner/rounds.ts';
 import { CIRCLET_NAMES, measureCirclet } from './circlet-rows.ts';
 import { highestRate } from './highest-rate.ts';
 import { CONNECTIONS, Meter, type Mix, type Outcome, type Settings } from './meter.ts';
@@ -40,8 +39,7 @@ export function withVolumeOptions(command: Command): Command {
 }
 
 /** Latency on a cloud's volume. One store runs at a time, and is loaded once, before its disks are limited. */
-export async function measureOnVolumes(iops: number, options: VolumeOptions): Promise<Samples> {
-  const samples = new Samples();
+export async function measureOnVolumes(iops: number, options: VolumeOptions): Promise<void> {
   const { only = VOLUME_NAMES, search = [] } = options;
   const chosen = MIXES.filter((name) => only.includes(name) || search.includes(name));
   const stores = storesOf(options, CONNECTIONS, 'load');
@@ -72,10 +70,9 @@ export async function measureOnVolumes(iops: number, options: VolumeOptions): Pr
       if (search.includes(name)) await searchRate(meter, name, mix, outcome);
     }
     if (target.cluster) await measureCirclet(target.cluster, meter, only);
-    samples.include(meter.samples);
   }
   const startSecureEtcd = secureEtcdOf(options);
-  if (startSecureEtcd === undefined || !only.includes('production')) return samples;
+  if (startSecureEtcd === undefined || !only.includes('production')) return;
   using volumes = new Volumes(iops);
   await using etcd = await startSecureEtcd();
   const meter = new Meter(etcd, options, volumes);
@@ -83,7 +80,6 @@ export async function measureOnVolumes(iops: number, options: VolumeOptions): Pr
   limitDisks(meter);
   await meter.warmUp(meter.overwrites(etcd));
   await meter.rounds('production', meter.overwrites(etcd));
-  return samples.include(meter.samples);
 }
 
 async function load(meter: Meter): Promise<void> {

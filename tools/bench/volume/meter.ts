@@ -6,7 +6,7 @@ import { untilCompiled } from '../peers/warm-up.ts';
 import { cpuUs } from '../runner/cpu.ts';
 import { measure, type Phase, poissonGapMs, sendUntil, statusOf } from '../runner/load.ts';
 import { print } from '../runner/report.ts';
-import { runRounds, Samples } from '../runner/rounds.ts';
+import { runRounds } from '../runner/rounds.ts';
 import { quantile } from '../runner/statistics.ts';
 import type { Volumes } from './volumes.ts';
 
@@ -44,8 +44,6 @@ export class Meter {
   readonly settings: Settings;
   readonly volumes: Volumes;
   readonly value: Buffer;
-  /** The figures of all calls of `rounds`, each under the store's name, the title and its own name. */
-  readonly samples = new Samples();
 
   constructor(target: Target, settings: Settings, volumes: Volumes) {
     this.target = target;
@@ -83,7 +81,6 @@ export class Meter {
       outcomes.push(outcome);
       for (const [name, figure] of Object.entries(outcome.figures)) ofRounds.add(name, figure);
     });
-    this.samples.include(samples, `${this.target.name} ${title} `);
     const cells = [...samples.keys()].map((name) => `${name} ${samples.spread(name, 1)}`);
     if (outcomes.length > 1) this.print('  median (range)', ...cells);
     return must(outcomes.at(-1), 'there is a round');

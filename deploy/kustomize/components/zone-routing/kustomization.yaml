@@ -1,7 +1,7 @@
 apiVersion: kustomize.config.k8s.io/v1alpha1
 kind: Component
 # Clients use the coordinators of their own zone, or all if it has none that is ready. The autoscaler then misses a
-# load that comes from one zone (docs/operations/sizing.md). List this after "autoscaler", which it patches.
+# load that comes from one zone (docs/operations/zones.md). List this after "autoscaler", which it patches.
 patches:
   # This means the same as PreferSameZone, which Kubernetes refuses before 1.34.
   - target:

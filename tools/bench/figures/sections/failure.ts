@@ -25,7 +25,7 @@ export const failure: Section = {
       rate: 100,
       seconds: 2,
       warmUp: 3_000,
-      rounds: 3,
+      rounds: 2,
     });
     return new Samples().include(gaps, 'gap ').include(slowest, 'slowest ').include(timelines, 'timeline ');
   },
