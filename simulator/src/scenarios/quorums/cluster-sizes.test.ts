@@ -8,7 +8,7 @@ import { AtomicCalls, nameOf, put } from '../atomic/atomic-story.ts';
 import { Story } from '../story.ts';
 
 const PAGE = readFileSync(new URL('../../../../docs/operations/sizing.md', import.meta.url), 'utf8');
-const TABLE = must(/^\| Nodes .*\n.*\n((?:\|.*\n)+)/m.exec(PAGE)?.[1], 'the page has the table');
+const TABLE = must(/^\| Nodes \| N .*\n.*\n((?:\|.*\n)+)/m.exec(PAGE)?.[1], 'the page has the table');
 const ROWS = TABLE.trim()
   .split('\n')
   .map((line) => {
