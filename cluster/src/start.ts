@@ -107,7 +107,7 @@ async function main(): Promise<void> {
   const drill = restore === undefined ? undefined : await import('./drill.ts');
   if (restore !== undefined) await drill?.restoreInto(resolve(data), restore);
   // Tracing starts before the pods, which check only once whether it is enabled.
-  const traced = await startLocalTraces(traces === true);
+  const traced = traces || jaegerUrl === undefined ? await startLocalTraces(traces === true) : undefined;
   const starting = startEmbedded({
     dataDir,
     host,
