@@ -90,7 +90,7 @@ async function start() {
     return;
   }
   process.argv = [process.execPath, fileURLToPath(server), ...args.slice(1)];
-  // `dev` has --traces instead, and a test cluster ignores the OTEL_ variables of the program that it serves.
+  // `dev` starts its own tracing, and a test cluster ignores the OTEL_ variables of the program that it serves.
   if (command === 'storage' || command === 'coordinator') await import('../../otel/register.mjs');
   await import(server.href);
 }

@@ -107,6 +107,7 @@ async function main(): Promise<void> {
   const drill = restore === undefined ? undefined : await import('./drill.ts');
   if (restore !== undefined) await drill?.restoreInto(resolve(data), restore);
   // Tracing starts before the pods, which check only once whether it is enabled.
+  // With --jaeger-url, the console links to Jaeger only if it has no traces of its own.
   const traced = traces || jaegerUrl === undefined ? await startLocalTraces(traces === true) : undefined;
   const starting = startEmbedded({
     dataDir,

@@ -1,7 +1,7 @@
 import type { TraceSpan } from '@circlet/api/dev.ts';
 
 const SPANS_PER_TRACE_MAX = 1_000;
-/** About 25 MB. A put has about ten spans, so only large transactions and batches reach this limit. */
+/** A put has about ten spans, so only large transactions and batches reach this limit. */
 const SPANS_MAX = 50_000;
 
 /** Keeps the most recent traces in memory. */

@@ -34,7 +34,7 @@ const REMEMBERED_MS = { write: 62_000, read: 5_000 };
 
 /** The smallest window of a node. */
 const QUEUE_MIN = 16;
-/** Transactions that weigh so much at once fill a window, however their keys are spread over the nodes. */
+/** Transactions that weigh so much at once can fill a window. The check does not know their owners. */
 const BURST_MIN = 4 * QUEUE_MIN;
 
 /** The requests of one coordinator to one node. */
