@@ -1,15 +1,10 @@
 import { SPAN_KINDS, type TraceSpan } from '@circlet/api/dev.ts';
+import { createLogger } from '@circlet/otel/log.ts';
 import { Sampler } from '@circlet/otel/traces/sampler.ts';
 import type { Span } from '@circlet/otel/traces/span.ts';
 import { wallOriginMs } from '@circlet/otel/traces/wall-origin.ts';
 import { processTracer, traceWith } from '@circlet/otel/traces/tracing.ts';
 import { TraceStore } from './trace-viewer/trace-store.ts';
-
-const EXPORT_VARIABLES = [
-  'OTEL_EXPORTER_OTLP_ENDPOINT',
-  'OTEL_EXPORTER_OTLP_TRACES_ENDPOINT',
-  'OTEL_TRACES_EXPORTER',
-];
 
 /** The console polls these routes, and their traces of one span would push out all others. */
 const POLLED = /^\/(?:v1\/cluster|v1\/access|v1\/usage|healthz)/;
@@ -23,18 +18,26 @@ export async function startLocalTraces(
   env: NodeJS.ProcessEnv = process.env,
 ): Promise<TraceStore | undefined> {
   if (processTracer() !== undefined || env['OTEL_SDK_DISABLED']?.toLowerCase() === 'true') return undefined;
-  if (mayExport && EXPORT_VARIABLES.some((name) => (env[name] ?? '') !== '')) {
+  if (mayExport && namesExporter(env)) {
     await (await import('@circlet/otel/traces/start-traces.ts')).startTraces(env);
     return undefined;
   }
   const store = new TraceStore();
+  const sampler = new Sampler(env);
+  sampler.warnIfInvalid(createLogger({ role: 'traces', level: 'warn' }));
   traceWith({
-    sampler: new Sampler(env),
+    sampler,
     end(span, endedMs = performance.now()) {
       if (!isPoll(span)) store.add(shownSpanOf(span, endedMs));
     },
   });
   return store;
+}
+
+/** `otlp` without an endpoint names no collector, so the console takes its place. */
+function namesExporter(env: NodeJS.ProcessEnv): boolean {
+  const endpoint = env['OTEL_EXPORTER_OTLP_ENDPOINT'] || env['OTEL_EXPORTER_OTLP_TRACES_ENDPOINT'];
+  return Boolean(endpoint) || !(env['OTEL_TRACES_EXPORTER'] || 'otlp').includes('otlp');
 }
 
 function isPoll({ attributes }: Span): boolean {

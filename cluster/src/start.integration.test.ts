@@ -6,7 +6,7 @@ import { join } from 'node:path';
 import { promisify } from 'node:util';
 import type { TraceDetail, TraceSpan } from '@circlet/api/dev.ts';
 import { RELEASE } from '@circlet/shared/testing/releases.ts';
-import { expect, it, onTestFinished } from 'vitest';
+import { expect, it, onTestFinished, vi } from 'vitest';
 import { ReceivedTraces } from '../testing/received-traces.ts';
 import { exportTo, startReceiver } from '../testing/trace-receiver.ts';
 
@@ -64,14 +64,26 @@ it("the console of a development cluster has a request's hops, and only --traces
   await expect
     .poll(() => hopsOf(received.trace(exporting.traceId)), { timeout: 20_000 })
     .toContain('server PUT');
-  const response = await fetch(`${local.url}/dev/traces/${local.traceId}`, {
-    headers: { 'circlet-dev': '1' },
-  });
-  const { spans } = (await response.json()) as TraceDetail;
-  expect(hopsOf(spans)).toContain('client commit');
-  await expect.poll(() => hopsOf(received.trace(exporting.traceId))).toEqual(hopsOf(spans));
+  // The third copy's spans end after the response.
+  await vi.waitFor(async () => {
+    const response = await fetch(`${local.url}/dev/traces/${local.traceId}`, {
+      headers: { 'circlet-dev': '1' },
+    });
+    const { spans } = (await response.json()) as TraceDetail;
+    expect(hopsOf(spans)).toContain('client commit');
+    expect(hopsOf(received.trace(exporting.traceId))).toEqual(hopsOf(spans));
+  }, 10_000);
   expect(received.trace(local.traceId)).toEqual([]);
 }, 60_000);
+
+it.each([
+  [{ OTEL_TRACES_EXPORTER: 'otlp' }, 200],
+  [{ OTEL_SDK_DISABLED: 'true' }, 404],
+])("with --traces and %j, the console's request for a trace gets %i", async (env, status) => {
+  const { url, traceId } = await putThrough(['--traces'], env);
+  const response = await fetch(`${url}/dev/traces/${traceId}`, { headers: { 'circlet-dev': '1' } });
+  expect(response.status).toBe(status);
+});
 
 it('a development cluster refuses --data together with --memory', async () => {
   await expect(run(process.execPath, [START, '--memory', '--data', 'd'])).rejects.toMatchObject({

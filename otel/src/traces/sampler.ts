@@ -1,3 +1,5 @@
+import type { Logger } from '../log.ts';
+
 /**
  * Implements OTEL_TRACES_SAMPLER and OTEL_TRACES_SAMPLER_ARG (OpenTelemetry, "General SDK configuration").
  * The SDK's own samplers cannot be used: a request needs the decision at once, and the SDK runs in another
@@ -16,6 +18,12 @@ export class Sampler {
     this.isParentBased = root === undefined || parentBased !== undefined;
     this.isValid = root !== undefined && ratio >= 0 && ratio <= 1;
     this.ratio = this.isValid ? ratio : 1;
+  }
+
+  warnIfInvalid(logger: Pick<Logger, 'warn'>): void {
+    const todo =
+      'everything is traced; for one in a hundred: OTEL_TRACES_SAMPLER=parentbased_traceidratio OTEL_TRACES_SAMPLER_ARG=0.01';
+    if (!this.isValid) logger.warn({ todo }, 'sampler_not_understood');
   }
 
   /** Decides whether to sample a request. `isParentSampled` is undefined for a new trace. */

@@ -47,11 +47,7 @@ export class SdkThread implements Tracer {
   constructor(env: NodeJS.ProcessEnv, logger: Pick<Logger, 'warn'>) {
     this.logger = logger;
     this.sampler = new Sampler(env);
-    if (!this.sampler.isValid) {
-      const todo =
-        'everything is traced; for one in a hundred: OTEL_TRACES_SAMPLER=parentbased_traceidratio OTEL_TRACES_SAMPLER_ARG=0.01';
-      logger.warn({ todo }, 'sampler_not_understood');
-    }
+    this.sampler.warnIfInvalid(logger);
     // The defaults of "General SDK configuration", except for a longer queue: a delayed worker receives
     // several batches at once.
     this.delayMs = wholeNumber(env['OTEL_BSP_SCHEDULE_DELAY']) ?? 5_000;
