@@ -39,8 +39,8 @@ export const LATENCY_MUTANTS: readonly Mutant[] = [
     name: 'no-backpressure',
     breaks: 'overload: a fast lead applies more writes than the other owners can copy',
     file: 'coordinator/src/core/admission/node-gates.ts',
-    from: 'return free < owners ?',
-    to: 'return free < 1 ?',
+    from: 'if (free >= owners)',
+    to: 'if (free >= 1)',
     killedBy: {
       file: 'simulator/src/scenarios/quorums/slow-volumes.long.test.ts',
       title:

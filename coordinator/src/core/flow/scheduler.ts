@@ -13,7 +13,7 @@ export interface Task {
  */
 export class Scheduler {
   private readonly cycle: Cycle;
-  private readonly due: (() => void)[] = [];
+  private due: (() => void)[] = [];
   private readonly dueTasks = new Set<Task>();
   private readonly timers = new Map<number, () => void>();
   private lastTimer = 0;
@@ -26,7 +26,7 @@ export class Scheduler {
   run(): void {
     if (this.due.length === 0) return;
     for (const work of this.due) work();
-    this.due.length = 0;
+    this.due = [];
   }
 
   /** A task that is woken several times advances once. */
