@@ -532,7 +532,7 @@ export const MUTANTS: readonly Mutant[] = [
     breaks: 'rule 6: a page of hints is acknowledged without being merged',
     file: HINT_EXCHANGE,
     from: 'const merged = this.replicas.mergeFromPeer(cycle, from, page.entries);',
-    to: 'const merged = page.entries.map((entry) => ({ entry }));',
+    to: 'const merged = page.entries.map((entry) => ({ entry, prefix: 0, digest: entry.digest, isNew: false }));',
   },
   {
     name: 'hint-for-the-last-write-only',
