@@ -157,7 +157,7 @@ describe.skipIf(why !== '')('the images', () => {
         `${podman} run ${options} --entrypoint node storage ${read}`,
         scratch,
       );
-      expect(stdout).toMatch(/^commander .*^@harperfast\/rocksdb-js /ms);
+      expect(stdout).toMatch(/^commander .*^@harperfast\/rocksdb-js .*^Zstandard$/ms);
     } finally {
       await user.leave();
     }

@@ -43,7 +43,9 @@ export function addRocksdb(folder: string, binaries: Readonly<Record<string, str
   };
   const heading = `The rocksdb engine uses the following libraries. Their binary contains RocksDB ${rocksdb.version} (Apache-2.0).`;
   const bundled = readFileSync(join(ROOT, 'dist', NOTICES), 'utf8');
-  writeFileSync(join(folder, NOTICES), `${bundled}\n${noticesOf(copies, heading)}`);
+  // The binary's package has no licence texts.
+  const linked = readFileSync(join(import.meta.dirname, 'rocksdb-notices.txt'), 'utf8');
+  writeFileSync(join(folder, NOTICES), [bundled, noticesOf(copies, heading), linked].join('\n'));
 }
 
 /** Leaves out optional dependencies: the binaries, and an accelerator for an encoding that the engine does not use. */
