@@ -450,7 +450,7 @@ spec:
             name: circlet-defaults-t2bt2chdkh
         - configMapRef:
             name: circlet-fc64ggd62m
-        image: circlet-coordinator:0.5.0
+        image: circlet-coordinator:0.6.0
         lifecycle:
           preStop:
             sleep:
@@ -813,7 +813,7 @@ spec:
             name: circlet-defaults-t2bt2chdkh
         - configMapRef:
             name: circlet-fc64ggd62m
-        image: circlet-storage:0.5.0
+        image: circlet-storage:0.6.0
         lifecycle:
           preStop:
             exec:

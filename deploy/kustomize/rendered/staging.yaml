@@ -2095,7 +2095,7 @@ spec:
         env:
         - name: TMPDIR
           value: /scratch
-        image: registry.example.org/circlet-coordinator:0.5.0
+        image: registry.example.org/circlet-coordinator:0.6.0
         name: circlet
         resources:
           limits:
@@ -2196,7 +2196,7 @@ spec:
             name: circlet-defaults-7ht56f7h46
         - configMapRef:
             name: circlet-fc64ggd62m
-        image: registry.example.org/circlet-coordinator:0.5.0
+        image: registry.example.org/circlet-coordinator:0.6.0
         lifecycle:
           preStop:
             sleep:
@@ -2575,7 +2575,7 @@ spec:
             name: circlet-defaults-7ht56f7h46
         - configMapRef:
             name: circlet-fc64ggd62m
-        image: registry.example.org/circlet-storage:0.5.0
+        image: registry.example.org/circlet-storage:0.6.0
         lifecycle:
           preStop:
             exec:
@@ -2679,7 +2679,7 @@ spec:
           secretRef:
             name: circlet-restore-s3
             optional: true
-        image: registry.example.org/circlet-storage:0.5.0
+        image: registry.example.org/circlet-storage:0.6.0
         name: restore
         resources:
           limits:
@@ -2806,7 +2806,7 @@ spec:
               value: /secrets/operator/token
             - name: NODE_EXTRA_CA_CERTS
               value: /secrets/https/ca.crt
-            image: registry.example.org/circlet-coordinator:0.5.0
+            image: registry.example.org/circlet-coordinator:0.6.0
             name: circlet
             resources:
               limits:
