@@ -151,7 +151,7 @@ export const nodesSchema = z
           .int()
           .optional()
           .describe(
-            "The free space on the node's volume. Absent for the memory engine and for an earlier release.",
+            "The free space on the node's volume, less what RocksDB keeps for compactions. Absent for the memory engine and for an earlier release.",
           ),
         engine: z
           .string()

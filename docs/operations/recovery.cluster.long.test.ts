@@ -17,19 +17,27 @@ allowLoggedErrors('store_missing');
 
 const ROOT = join(import.meta.dirname, '../..');
 const PAGE = readFileSync(join(import.meta.dirname, 'recovery.md'), 'utf8');
-const COMMANDS = must(/^## Deleted files$.*?```sh\n(.*?)```/ms.exec(PAGE)?.[1], 'the page has the commands');
+const [, sqlite, rocksdb] = must(
+  /^## Deleted files$.*?```sh\n(.*?)```.*?```sh\n(.*?)```/ms.exec(PAGE) ?? undefined,
+  'the page has the commands',
+);
 const NODES = ['storage-0', 'storage-1', 'storage-2'];
 const KEYS = 500;
 
 /** Waits for a node's alarm, and runs the page's commands with what it says. */
-async function saveData(node: string, dataDir: string, readLog: () => string): Promise<void> {
+async function saveData(
+  node: string,
+  dataDir: string,
+  readLog: () => string,
+  commands = sqlite,
+): Promise<void> {
   const alarmLine = () =>
     readLog()
       .split('\n')
       .find((line) => line.includes('"store_missing"') && line.includes(`"${node}"`));
   await until(`${node} raises the alarm`, async () => alarmLine() !== undefined);
   const { copyFrom } = JSON.parse(alarmLine() ?? '');
-  execFileSync('sh', ['-ec', COMMANDS], { env: { ...process.env, DIR: dataDir, COPY_FROM: copyFrom } });
+  execFileSync('sh', ['-ec', `${commands}`], { env: { ...process.env, DIR: dataDir, COPY_FROM: copyFrom } });
 }
 
 async function expectStatusToWarn(url: string): Promise<void> {
@@ -51,51 +59,63 @@ async function expectAllValues(url: string): Promise<void> {
   for (let i = 0; i < KEYS; i++) expect(await textAt(url, 'b', `k${i}`, { r: 3 })).toBe(`value ${i}`);
 }
 
-it('"Deleted files" saves every acknowledged write of a cluster whose data directories were all deleted under load', async () => {
-  const cluster = await startLocalCluster({ storage: 3 });
-  onTestFinished(() => cluster.down());
-  const { supervisor, layout } = cluster;
-  const [url = ''] = cluster.urls;
-  await putValues(url, KEYS);
-  const load = new Load(cluster.urls);
-  await until('the load has begun', async () => load.sent > 100);
-  for (const { dataDir } of layout.storage) rmSync(dataDir, { recursive: true, maxRetries: 5 });
+it.each(Object.entries({ sqlite, rocksdb }))(
+  '"Deleted files" saves every acknowledged write of a cluster on %s whose data directories were all deleted under load',
+  async (engine, commands) => {
+    const cluster = await startLocalCluster({
+      envOfRole: { storage: { CIRCLET_ENGINE: engine }, coordinator: {} },
+    });
+    onTestFinished(() => cluster.down());
+    const { supervisor, layout } = cluster;
+    const [url = ''] = cluster.urls;
+    await putValues(url, KEYS);
+    // A stop moves these rows from the WAL into the store's other files.
+    await Promise.all(NODES.map((name) => supervisor.stop(name).then(() => supervisor.start(name))));
+    await expectAllValues(url);
+    const load = new Load(cluster.urls);
+    await until('the load has begun', async () => load.sent > 100);
+    for (const { dataDir } of layout.storage) rmSync(dataDir, { recursive: true, maxRetries: 5 });
 
-  await expect(clientAt(url).put('b', 'late', 'v')).rejects.toMatchObject({ name: 'CircletError' });
-  await expectStatusToWarn(url);
-  await load.stop();
-  const atomicPut = await fetch(`${url}/v1/atomic/b/late`, { method: 'PUT', body: 'v' });
-  expect(atomicPut.status).toBe(503);
+    await expect(clientAt(url).put('b', 'late', 'v')).rejects.toMatchObject({ name: 'CircletError' });
+    await expectStatusToWarn(url);
+    await load.stop();
+    const atomicPut = await fetch(`${url}/v1/atomic/b/late`, { method: 'PUT', body: 'v' });
+    expect(atomicPut.status).toBe(503);
 
-  await circletOutput(cluster, 'backup', '--all');
-  const [backup] = readdirSync(join(layout.shape.dataDir, 'backups')).flatMap(
-    (name) => /^storage-0-(.*)/.exec(name)?.[1] ?? [],
-  );
-  const exported = await circletOutput(
-    cluster,
-    'export',
-    'b',
-    '--from-backup',
-    join(layout.shape.dataDir, 'backups', `${backup}`),
-  );
-  expect(exported.match(/"key":"k\d+"/g)).toHaveLength(KEYS);
-
-  for (const { name, dataDir } of layout.storage)
-    await saveData(name, dataDir, () =>
-      readFileSync(join(layout.shape.dataDir, 'logs', `${name}.log`), 'utf8'),
+    await circletOutput(cluster, 'backup', '--all');
+    const [backup] = readdirSync(join(layout.shape.dataDir, 'backups')).flatMap(
+      (name) => /^storage-0-(.*)/.exec(name)?.[1] ?? [],
     );
-  await Promise.all([
-    supervisor.kill('storage-0'),
-    supervisor.stop('storage-1'),
-    supervisor.stop('storage-2'),
-  ]);
-  await Promise.all(NODES.map((name) => supervisor.start(name)));
-  await expectAllValues(url);
-  await load.check();
-  await expect
-    .poll(() => circletOutput(cluster, 'status').catch(String), { timeout: 30_000 })
-    .not.toContain('Command failed');
-}, 180_000);
+    const exported = await circletOutput(
+      cluster,
+      'export',
+      'b',
+      '--from-backup',
+      join(layout.shape.dataDir, 'backups', `${backup}`),
+    );
+    expect(exported.match(/"key":"k\d+"/g)).toHaveLength(KEYS);
+
+    for (const { name, dataDir } of layout.storage)
+      await saveData(
+        name,
+        dataDir,
+        () => readFileSync(join(layout.shape.dataDir, 'logs', `${name}.log`), 'utf8'),
+        commands,
+      );
+    await Promise.all([
+      supervisor.kill('storage-0'),
+      supervisor.stop('storage-1'),
+      supervisor.stop('storage-2'),
+    ]);
+    await Promise.all(NODES.map((name) => supervisor.start(name)));
+    await expectAllValues(url);
+    await load.check();
+    await expect
+      .poll(() => circletOutput(cluster, 'status').catch(String), { timeout: 30_000 })
+      .not.toContain('Command failed');
+  },
+  180_000,
+);
 
 it('"Deleted files" saves the data of "circlet dev" after its whole directory was deleted', async () => {
   const data = join(temporaryFolder(), 'dev');

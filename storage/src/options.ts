@@ -35,7 +35,7 @@ export const storageOptions = {
     pattern: /^(?:sqlite|rocksdb|memory)$/,
     expected: 'sqlite, rocksdb or memory',
     fallback: 'sqlite',
-    help: 'Storage engine: sqlite, rocksdb or memory (docs/operations/engines.md). A data directory keeps the engine that created its store. The memory engine writes nothing to disk: a restarted node is empty, and the other replicas refill it.',
+    help: 'Storage engine: sqlite, rocksdb or memory (docs/operations/engines.md). A data directory keeps the engine that created its store. The memory engine ignores it, and writes nothing to disk: a restarted node is empty, and the other replicas refill it.',
   }),
   dataDir: text({ fallback: '', help: `${DATA_DIR_HELP} Every engine but memory needs it.` }),
   cacheKib: integer({

@@ -300,7 +300,7 @@ export const INSTRUMENTS = {
   'circlet.disk.available': {
     kind: 'gauge',
     unit: 'By',
-    description: 'Free space on the data volume.',
+    description: 'Free space on the data volume, less what RocksDB keeps for compactions.',
     worry: 'It is less than hints may still take (`--hint-mib-max`). A full node serves reads only.',
     of: 'storage nodes',
   },

@@ -54,8 +54,9 @@ class RocksEngine implements Engine {
     this.files = new StoreDirectory(store, path);
     store.reserve = this.reserve = new Reserve(store, this.files, path);
     const { files, reserve } = this;
-    // No single file holds the store, so there is nothing to copy it from.
-    this.guard = new DiskGuard({ dataDir, store, reserve, files, prepareCopy: () => undefined, log });
+    // A store that was opened on a full disk does not keep all of its table files open.
+    const prepareCopy = () => (store.database.isWritable ? `/proc/${process.pid}/fd` : undefined);
+    this.guard = new DiskGuard({ dataDir, store, reserve, files, prepareCopy, log });
     const isStalled = () => this.isStalled();
     this.prefetch = refusingWrites(isStalled, new RowPrefetch(new RocksRowLoader(store), store.slowReads));
     this.disk = {
@@ -93,8 +94,10 @@ class RocksEngine implements Engine {
     }
   }
 
+  /** Leaves out the room for compactions. The store would otherwise be full before any alert on free space fires. */
   availableBytes(): number | undefined {
-    return this.guard.availableBytes();
+    const freeBytes = this.guard.isStopped ? undefined : this.guard.availableBytes();
+    return freeBytes === undefined ? undefined : Math.max(0, freeBytes - this.files.growthBytes());
   }
 
   isFatal(error: unknown): boolean {

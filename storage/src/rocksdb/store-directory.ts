@@ -2,6 +2,7 @@ import { type BigIntStats, closeSync, openSync, readdirSync, readFileSync, statS
 import { join } from 'node:path';
 import { OpenFiles } from '../engines/durable/open-files.ts';
 import type { StoreSpace } from '../engines/durable/reserve.ts';
+import { HeldFiles } from './held-files.ts';
 import type { RocksStore } from './rocks-store.ts';
 import { WATERMARK_FILE } from './watermark.ts';
 
@@ -38,6 +39,7 @@ export class StoreDirectory implements StoreSpace {
   private readonly path: string;
   private readonly descriptor: number;
   private readonly directory: OpenFiles;
+  private readonly held = new HeldFiles();
   private listing: Listing = {
     changedNs: 0n,
     sinceMs: 0,
@@ -89,6 +91,7 @@ export class StoreDirectory implements StoreSpace {
 
   close(): void {
     closeSync(this.descriptor);
+    this.held.close();
   }
 
   /** Lists the directory if it may have changed, and returns the name of a file that is lost. */
@@ -117,11 +120,12 @@ export class StoreDirectory implements StoreSpace {
       inodes.set(name, inode);
     }
     if (last.inodes.has(WATERMARK_FILE) && !inodes.has(WATERMARK_FILE)) return WATERMARK_FILE;
+    const isHeld = this.held.replace(this.path, names);
     const sinceMs = mtimeNs === last.changedNs ? last.sinceMs : nowMs;
     this.listing = {
       changedNs: mtimeNs,
       sinceMs,
-      isFinal: nowMs - sinceMs > TICK_MS,
+      isFinal: isHeld && nowMs - sinceMs > TICK_MS,
       tableBytes: before.tableBytes,
       others: [...names].filter((name) => !name.endsWith('.sst') || !before.names.has(name)),
       wals,

@@ -83,6 +83,7 @@ describe.skipIf(!canMount).each(ENGINES)('the reserve of a volume under $name', 
         const end = write(first, rowBytes, hasRoom);
         expect((end - first) * rowBytes).toBeGreaterThan(1.5e6);
         expect(events.at(-1)).toBe('disk_full');
+        expect(engine.availableBytes()).toBeLessThan((volumeMib * 2 ** 20) / 4);
         expect(engine.store.hasRoomFor('deletes')).toBe(true);
         first = write(first, TOMBSTONE_BYTES, (i) => i < end);
         await vi.advanceTimersByTimeAsync(20_000);
