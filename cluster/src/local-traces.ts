@@ -17,18 +17,20 @@ export async function startLocalTraces(
   mayExport: boolean,
   env: NodeJS.ProcessEnv = process.env,
 ): Promise<TraceStore | undefined> {
-  if (processTracer() !== undefined || env['OTEL_SDK_DISABLED']?.toLowerCase() === 'true') return undefined;
+  const isOff = env['OTEL_SDK_DISABLED']?.toLowerCase() === 'true' || env['OTEL_TRACES_EXPORTER'] === 'none';
+  if (isOff || processTracer() !== undefined) return undefined;
   if (mayExport && namesExporter(env)) {
     await (await import('@circlet/otel/traces/start-traces.ts')).startTraces(env);
     return undefined;
   }
   const store = new TraceStore();
+  const service = env['OTEL_SERVICE_NAME'] || 'circlet';
   const sampler = new Sampler(env);
   sampler.warnIfInvalid(createLogger({ role: 'traces', level: 'warn' }));
   traceWith({
     sampler,
     end(span, endedMs = performance.now()) {
-      if (!isPoll(span)) store.add(shownSpanOf(span, endedMs));
+      if (!isPoll(span)) store.add(shownSpanOf(span, endedMs, service));
     },
   });
   return store;
@@ -45,7 +47,7 @@ function isPoll({ attributes }: Span): boolean {
   return typeof route === 'string' && POLLED.test(route);
 }
 
-function shownSpanOf(span: Span, endedMs: number): TraceSpan {
+function shownSpanOf(span: Span, endedMs: number, service: string): TraceSpan {
   const originMs = wallOriginMs();
   return {
     traceId: span.traceId,
@@ -54,7 +56,7 @@ function shownSpanOf(span: Span, endedMs: number): TraceSpan {
     name: span.name,
     // The API's kinds begin with `internal`.
     kind: SPAN_KINDS[span.kind + 1] ?? 'unspecified',
-    service: 'circlet',
+    service,
     instance: '',
     startMs: originMs + span.beganMs,
     endMs: originMs + endedMs,

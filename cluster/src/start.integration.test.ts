@@ -77,10 +77,11 @@ it("the console of a development cluster has a request's hops, and only --traces
 }, 60_000);
 
 it.each([
-  [{ OTEL_TRACES_EXPORTER: 'otlp' }, 200],
-  [{ OTEL_SDK_DISABLED: 'true' }, 404],
-])("with --traces and %j, the console's request for a trace gets %i", async (env, status) => {
-  const { url, traceId } = await putThrough(['--traces'], env);
+  [['--traces'], { OTEL_TRACES_EXPORTER: 'otlp' }, 200],
+  [[], { OTEL_TRACES_EXPORTER: 'none' }, 404],
+  [[], { OTEL_SDK_DISABLED: 'true' }, 404],
+])("with %j and %j, the console's request for a trace gets %i", async (flags, env, status) => {
+  const { url, traceId } = await putThrough(flags, env);
   const response = await fetch(`${url}/dev/traces/${traceId}`, { headers: { 'circlet-dev': '1' } });
   expect(response.status).toBe(status);
 });
