@@ -12,6 +12,7 @@ import { againstOption, checkoutsOf, positive } from './runner/flags.ts';
 import { type Load, loadUntil } from './runner/load.ts';
 import { bytesOfStoreIn, openStoreIn } from './runner/node-stores.ts';
 import { print } from './runner/report.ts';
+import { Samples } from './runner/rounds.ts';
 
 type Options = Record<'keys' | 'away' | 'rate', number> & { against?: string };
 
@@ -38,7 +39,11 @@ export const preset = new Command('bench:restart')
     for (const { name, root } of checkoutsOf(options)) await measureRestart(options, name, root);
   });
 
-async function measureRestart({ keys, away, rate }: Options, name: string, root?: string): Promise<void> {
+export async function measureRestart(
+  { keys, away, rate }: Options,
+  name: string,
+  root?: string,
+): Promise<Samples> {
   const vnodes = 2 ** Math.max(0, Math.round(Math.log2(keys / LEAVES / ROWS_PER_LEAF)));
   print(`${name}: filling ${keys} keys into ${vnodes} vnodes`);
   await using cluster = await BenchCluster.start(CONNECTIONS, { root, vnodes });
@@ -60,7 +65,8 @@ async function measureRestart({ keys, away, rate }: Options, name: string, root?
 
   written.length = 0;
   const absence = supervisor.stop(VICTIM).then(() => setTimeout(1000 * away));
-  print(`  away for ${away} s: ${describe(await loadUntil(absence, rate, send))}`);
+  const absent = await loadUntil(absence, rate, send);
+  print(`  away for ${away} s: ${describe(absent)}`);
   const missed = [...written];
   const catchingUp = supervisor.start(VICTIM).then(() => secondsToCatchUp(cluster, away));
   const load = await loadUntil(catchingUp, rate, send);
@@ -74,6 +80,11 @@ async function measureRestart({ keys, away, rate }: Options, name: string, root?
   store.close();
   print(`  the node then lacks ${lacking.length} of the ${missed.length} keys that it missed`);
   if (root === undefined && lacking.length + load.failures > 0) process.exitCode = 1;
+  const samples = new Samples();
+  samples.addAll('before', { ...usual, seconds: USUAL_MS / 1_000 });
+  samples.addAll('away', { ...absent, seconds: away });
+  samples.addAll('back', { ...load, seconds: await catchingUp });
+  return samples;
 }
 
 /** The library stands in for the kernel's cache. The engine's own is half as large, and holds mostly the same pages. */

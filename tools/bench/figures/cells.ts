@@ -27,6 +27,8 @@ export function rounded(figure: number): string {
 
 export const counted = (count: number): string => Math.round(count).toLocaleString('en-US');
 
+export const percent = (share: number): string => `${Math.round(100 * share)}%`;
+
 /** The median of the rounds and their range, as in "32 (26–38)". */
 export function withRange(rounds: readonly number[], middle = median(rounds)): string {
   return `${rounded(middle)} (${rounded(Math.min(...rounds))}–${rounded(Math.max(...rounds))})`;

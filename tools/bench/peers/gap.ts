@@ -64,8 +64,10 @@ export async function measureGaps(
       for (const [, write] of writers)
         await measureAll({ clients: 16, operations: options.warmUp, run: () => untilAcknowledged(write) });
     });
-    for (let round = 0; round < options.rounds; round++) {
-      const turns = await disruptInTurn(target, writers, options, printRow);
+    // All freezes come first, because a kill leaves a process that is not warm.
+    const faults = options.fault === undefined ? FAULTS : [options.fault];
+    for (const fault of faults.flatMap((each) => Array.from({ length: options.rounds }, () => each))) {
+      const turns = await disruptInTurn(target, fault, writers, options, printRow);
       for (const [name, ofKind] of Map.groupBy(turns, (turn) => turn.name)) {
         gaps.add(name, Math.max(...ofKind.map(({ gapMs }) => gapMs)));
         slowest.add(name, Math.max(...ofKind.map(({ slowestMs }) => slowestMs)));
@@ -77,9 +79,10 @@ export async function measureGaps(
   return { gaps, slowest, timelines };
 }
 
-/** Gives each chosen process each chosen fault, and returns what each client saw. */
+/** Gives each chosen process the fault, and returns what each client saw. */
 async function disruptInTurn(
   target: Target,
+  fault: Fault,
   writers: Writers,
   options: Options,
   printRow: (row: Row) => void,
@@ -87,19 +90,18 @@ async function disruptInTurn(
   const victims = target.victims.filter(({ kind }) => kind === (options.process ?? kind));
   if (victims.length === 0) print(`${target.name} has no process of the kind "${options.process}".`);
   const turns: Turn[] = [];
-  for (const fault of options.fault === undefined ? FAULTS : [options.fault])
-    for (const { kind, choose } of victims) {
-      await target.untilHealthy();
-      await target.compact?.();
-      // The process that the last fault restarted is still compiling, and catching up.
-      await target.cluster?.untilIdle();
-      const outages = await disrupt(await choose(), fault, writers, options);
-      for (const { client, gapMs, slowestMs, timeline, errors } of outages) {
-        const name = `${target.name} ${kind} ${fault}, ${client} client`;
-        printRow({ fault: name, 'gap, ms': gapMs, 'slowest write, ms': slowestMs, errors });
-        turns.push({ name, gapMs, slowestMs, timeline });
-      }
+  for (const { kind, choose } of victims) {
+    await target.untilHealthy();
+    await target.compact?.();
+    // The process that the last fault restarted is still compiling, and catching up.
+    await target.cluster?.untilIdle();
+    const outages = await disrupt(await choose(), fault, writers, options);
+    for (const { client, gapMs, slowestMs, timeline, errors } of outages) {
+      const name = `${target.name} ${kind} ${fault}, ${client} client`;
+      printRow({ fault: name, 'gap, ms': gapMs, 'slowest write, ms': slowestMs, errors });
+      turns.push({ name, gapMs, slowestMs, timeline });
     }
+  }
   return turns;
 }
 

@@ -1,10 +1,12 @@
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { setTimeout } from 'node:timers/promises';
+import { ringSchema } from '@circlet/api/cluster.ts';
 import { type LocalCluster, startLocalCluster } from '@circlet/cluster/testing/local-cluster.ts';
 import { until, untilSucceeds } from '@circlet/cluster/testing/until.ts';
 import { ContextTokens } from '@circlet/coordinator/service/context-token.ts';
 import { readSecrets } from '@circlet/shared/adapters/secrets.ts';
+import { RING_END } from '@circlet/storage/core/store/store.ts';
 import { cpuUs } from './cpu.ts';
 import { fillStores, locate, nameOf } from './filled-store.ts';
 import { type BenchResponse, Client, type Credentials, expectStatus } from './load.ts';
@@ -12,8 +14,8 @@ import { type BenchResponse, Client, type Credentials, expectStatus } from './lo
 /** A key of the bucket `bench`: a name, or the number of a filled key. */
 type Key = number | string;
 
-/** Below this CPU time per second, the three storage nodes are idle. */
-const IDLE_US = 150_000;
+/** Below this CPU time per second, the storage nodes are idle. */
+const IDLE_US_PER_NODE = 50_000;
 const TREES_WITHIN_MS = 3_600_000;
 
 export const pathOf = (key: Key) => `/v1/kv/bench/${typeof key === 'number' ? nameOf(key) : key}`;
@@ -81,15 +83,19 @@ export class BenchCluster {
     return expectStatus(await this.http.request(client, 'GET', pathOf(key) + query), 200, 300);
   }
 
-  /** Gives the first `pods` storage nodes the keys 0 to `keys` - 1, each with this value, and restarts them. */
+  /** Gives the first `pods` storage nodes their part of the keys 0 to `keys` - 1, each with this value, and restarts them. */
   async copyToKeys(keys: number, value: Buffer, pods?: number): Promise<void> {
     const { layout, supervisor } = this.local;
     const filled = layout.storage.slice(0, pods);
     expectStatus(await this.http.request(0, 'PUT', `${pathOf(0)}?w=all`, value), 204);
+    const ring = expectStatus(await this.http.request(0, 'GET', '/v1/cluster/ring'), 200);
+    const { vnodes } = ringSchema.parse(JSON.parse(ring.body.toString()));
+    const owned = filled.map(({ name }) => vnodes.map(({ owners }) => owners.includes(name)));
     await Promise.all(filled.map(({ name }) => supervisor.stop(name)));
     await fillStores(
       filled.map(({ dataDir }) => dataDir),
       keys,
+      (store, prefix) => owned[store]?.[Math.floor((prefix / RING_END) * vnodes.length)] === true,
     );
     await Promise.all(filled.map(({ name }) => supervisor.start(name)));
     await untilSucceeds('every owner responds again', () => this.get(0, 0, '?r=all'), 60_000);
@@ -129,7 +135,7 @@ export class BenchCluster {
     const isIdle = async () => {
       const beforeUs = cpuUs(this.servers.storage);
       await setTimeout(1_000);
-      return cpuUs(this.servers.storage) - beforeUs < IDLE_US;
+      return cpuUs(this.servers.storage) - beforeUs < IDLE_US_PER_NODE * this.servers.storage.length;
     };
     await until('the nodes are idle', isIdle, 300_000);
   }

@@ -2,7 +2,7 @@ import { mkdtempDisposableSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { setImmediate } from 'node:timers/promises';
-import { assert } from '@circlet/shared/assert.ts';
+import { must } from '@circlet/shared/assert.ts';
 import { fullKey } from '@circlet/shared/ring/key.ts';
 import { positionOf, prefixOf } from '@circlet/shared/ring/position.ts';
 import type { Locator } from '@circlet/storage/core/store/store.ts';
@@ -36,26 +36,51 @@ export async function fillInBatches(
   });
 }
 
+/** Returns whether the store with this index owns the keys at a prefix of the ring. */
+type Owns = (store: number, prefix: number) => boolean;
+
 /**
- * Fills the stores of stopped pods by copying each one's row of key 0 to `keys` keys, which is much faster than writing
+ * Fills the stores of stopped pods by copying the row of key 0 to `keys` keys, which is much faster than writing
  * them. The keys arrive in random order of the ring, as they do from clients, so neighbouring pages lie apart.
  */
-export async function fillStores(dataDirs: readonly string[], keys: number): Promise<void> {
-  for (const dataDir of dataDirs) {
-    await fillStore(dataDir, keys);
-    await downgradeStoreIn(dataDir);
+export async function fillStores(
+  dataDirs: readonly string[],
+  keys: number,
+  owns: Owns = () => true,
+): Promise<void> {
+  const owner = must(
+    dataDirs.find((_, i) => owns(i, locate(0).prefix)),
+    'a store owns key 0',
+  );
+  for (const [i, dataDir] of dataDirs.entries()) {
+    const row = await firstRowIn(owns(i, locate(0).prefix) ? dataDir : owner);
+    await fillStore(dataDir, keys, row, ({ prefix }) => owns(i, prefix));
   }
+  for (const dataDir of dataDirs) await downgradeStoreIn(dataDir);
 }
 
-async function fillStore(dataDir: string, keys: number): Promise<void> {
+async function firstRowIn(dataDir: string): Promise<Uint8Array> {
+  const store = await openStoreIn(dataDir, 1024);
+  const row = store.get('rows', locate(0));
+  store.close();
+  if (row.kind !== 'found') throw new Error(`the row to copy is ${row.kind}`);
+  return row.value;
+}
+
+async function fillStore(
+  dataDir: string,
+  keys: number,
+  row: Uint8Array,
+  isOwn: (at: Locator) => boolean,
+): Promise<void> {
   const store = await openStoreIn(dataDir, 512 * 1024);
   try {
-    const row = store.get('rows', locate(0));
-    if (row.kind !== 'found') throw new Error(`the row to copy is ${row.kind}`);
     for (let first = 0; first < keys; first += KEYS_PER_COMMIT) {
+      const places = Array.from({ length: Math.min(KEYS_PER_COMMIT, keys - first) }, (_, i) =>
+        locate(first + i),
+      );
       store.begin();
-      for (let n = first; n < Math.min(keys, first + KEYS_PER_COMMIT); n++)
-        store.put('rows', locate(n), row.value);
+      for (const at of places.filter(isOwn)) store.put('rows', at, row);
       store.commit();
       // Ctrl-C is handled only between turns of the event loop.
       await setImmediate();
@@ -65,7 +90,6 @@ async function fillStore(dataDir: string, keys: number): Promise<void> {
     store.begin();
     store.writeMeta('trees', new Uint8Array(0));
     store.commit();
-    assert(store.count('rows') >= keys, 'every key has a row');
   } finally {
     store.close();
   }

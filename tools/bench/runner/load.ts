@@ -143,7 +143,7 @@ export async function sendUntil(
   return arrivals;
 }
 
-export type Load = Readonly<Record<'p99Ms' | 'failures', number>>;
+export type Load = Readonly<Record<'p99Ms' | 'requests' | 'failures' | 'idleShare', number>>;
 
 /** Sends Poisson arrivals until `end` settles. Latency counts from the time at which a request was due. */
 export async function loadUntil(
@@ -152,13 +152,15 @@ export async function loadUntil(
   send: (n: number) => Promise<unknown>,
 ): Promise<Load> {
   let [sent, failures] = [0, 0];
+  const [beganMs, idleBeforeMs] = [performance.now(), idleMsPerCore()];
   const arrivals = await sendUntil(
     end,
     () => poissonGapMs(perSecond),
     () => send(sent++).catch(() => failures++),
   );
   const latencies = arrivals.map(({ dueMs, doneMs }) => doneMs - dueMs);
-  return { p99Ms: quantile(latencies, 0.99), failures };
+  const idleShare = (idleMsPerCore() - idleBeforeMs) / (performance.now() - beganMs);
+  return { p99Ms: quantile(latencies, 0.99), requests: sent, failures, idleShare };
 }
 
 export interface BenchResponse {

@@ -6,6 +6,11 @@ export class Samples extends Map<string, number[]> {
     this.set(name, [...(this.get(name) ?? []), figure]);
   }
 
+  /** Adds each figure under its name, after `prefix`. */
+  addAll(prefix: string, figures: Readonly<Record<string, number>>): void {
+    for (const [name, figure] of Object.entries(figures)) this.add(`${prefix} ${name}`, figure);
+  }
+
   /** Takes over the figures of `other`, with `prefix` before each name. */
   include(other: Samples, prefix = ''): this {
     for (const [name, figures] of other) this.set(prefix + name, figures);

@@ -12,6 +12,7 @@ import { PageCaches } from './page-caches.ts';
 
 export interface DiskOptions {
   readonly keys: number;
+  readonly valueBytes: number;
   readonly iops: number;
   /** The page cache of a cold node. */
   readonly cacheBytes: number;
@@ -20,20 +21,19 @@ export interface DiskOptions {
 }
 
 const CLIENTS = 96;
-const VALUE_BYTES = 256;
 const WARM_UP_REQUESTS = 15_000;
 const RAMP_MS = 3_000;
 const COLD_SECONDS = 12;
 
 /** Saturates the volumes of a store with each kind of request, and returns its rate and disk operations. */
 export async function measureDiskOperations(target: Target, options: DiskOptions): Promise<Samples> {
-  const { keys, iops, cacheBytes, writeSeconds } = options;
+  const { keys, valueBytes, iops, cacheBytes, writeSeconds } = options;
   const { cluster } = target;
   const idle = new IdleKeys(keys);
-  const overwrite: Send = (client, key) => target.put(client, key, randomBytes(VALUE_BYTES));
+  const overwrite: Send = (client, key) => target.put(client, key, randomBytes(valueBytes));
   const get: Send = (client, key) => target.get(client, key);
   print(`${target.name}: filling ${keys} keys`);
-  await target.fill(keys, randomBytes(VALUE_BYTES));
+  await target.fill(keys, randomBytes(valueBytes));
   using volumes = new CloudVolumes();
   const unlimited = async (send: Send) => {
     const run = (client: number, n: number) => send(client, Math.floor((n * keys) / WARM_UP_REQUESTS));
@@ -64,8 +64,7 @@ export async function measureDiskOperations(target: Target, options: DiskOptions
       failed: failures.length,
     };
     volumes.limit(0);
-    for (const [figure, value] of Object.entries(figures))
-      samples.add(`${target.name} ${kind} ${figure}`, value);
+    samples.addAll(`${target.name} ${kind}`, figures);
     print(`${target.name} ${kind}: ${JSON.stringify(figures)} ${[...new Set(failures)].join(', ')}`);
   };
 
@@ -81,6 +80,6 @@ export async function measureDiskOperations(target: Target, options: DiskOptions
   await phase('overwrite', overwrite, COLD_SECONDS);
   // A new name sorts between the old ones, as a random id does.
   const newName = () => nameOf(randomInt(keys)) + randomBytes(4).toString('hex');
-  await phase('new key', (client) => cluster.put(client, newName(), randomBytes(VALUE_BYTES)), writeSeconds);
+  await phase('new key', (client) => cluster.put(client, newName(), randomBytes(valueBytes)), writeSeconds);
   return samples;
 }

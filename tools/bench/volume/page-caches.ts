@@ -1,5 +1,6 @@
 import { readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
+import { must } from '@circlet/shared/assert.ts';
 import { ProcessLimits } from '../runner/cgroups.ts';
 
 const EVERY_MS = 200;
@@ -17,6 +18,11 @@ export class PageCaches extends ProcessLimits {
     this.timer = setInterval(() => {
       for (const folder of this.folders.values()) this.shrink(folder, bytes);
     }, EVERY_MS);
+  }
+
+  /** Drops what a process has left in the cache, as if its successor ran on another machine. */
+  empty(pid: number): void {
+    this.shrink(must(this.folders.get(pid), 'the process was attached'), 0);
   }
 
   override [Symbol.dispose](): void {
