@@ -18,8 +18,11 @@ import { FailedAt } from './results.ts';
 
 /** All updates are stored in the primary, and go to each of its replicas. */
 const GROUP_BYTES_MAX = 256 * 1024;
-/** A key that only followers need gets this long, or on slow disks this many times what the primary took, and once more for each key. */
-const FOLLOWERS_KEY = { ms: 250, primaries: 8 };
+/**
+ * A key that only followers need gets this long, or on slow disks this many times what the primary took, and once more for each key.
+ * That outlasts the backlog of a slower lead. A hold that is given up costs that lead a drop and another hold, which adds to its backlog.
+ */
+const FOLLOWERS_KEY = { ms: 1_000, primaries: 8 };
 /**
  * The holds should take at most this long, which is below the backlog at which a node refuses to lead, and at most this share of
  * the timeout. But on slow disks even a few take this many times what the primary took.

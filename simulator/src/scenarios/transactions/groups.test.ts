@@ -192,7 +192,7 @@ describe('a group of transactions', () => {
     const [a, b, c] = ['a', 'b', 'c'].map((name) => tx.send('p', order(name)));
     const sentMs = world.nowMs;
     expect([a!, c!].map((call) => outcomeOf(tx.result(call)))).toEqual(['committed', 'committed']);
-    expect(world.nowMs - sentMs).toBeLessThan(400);
+    expect(world.nowMs - sentMs).toBeLessThan(state === 'silent' ? 1_150 : 400);
     expect(b!.result).toBeUndefined();
   });
 
@@ -203,7 +203,7 @@ describe('a group of transactions', () => {
     first();
     tx.send('p', order('a'));
     tx.send('p', order('b'), { timeoutMs: 200 });
-    world.run(400);
+    world.run(1_150);
     late.release();
     world.run(100);
     expect([drops.seen, tx.intents()]).toEqual([1, []]);
