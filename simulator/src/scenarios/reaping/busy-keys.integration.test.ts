@@ -99,6 +99,8 @@ it('a tombstone that one owner has not pruned does not return beside the write t
   story.response(story.get('p', { r: 3 }));
   rounds(1);
   expect(story.isSuspect(suspect)).toBe(true);
+  // The suspect owner has sent its row to the others by now.
+  expect(story.stateAt(story.A)?.siblings).toHaveLength(1);
 
   story.written(story.put('p', 'new', { context, w: 3 }));
   story.settle(30_000);
