@@ -43,7 +43,7 @@ it('a put that needs a hint for its quorum passes any number of full fallbacks',
   story.settle();
   const refusals = world.tap({ kind: 'refused' }, 'watch');
   // The coordinator learns of a full disk only by a refusal or the next heartbeat.
-  for (const name of fallbacks.slice(0, -1)) world.store(name).room = 'deletes';
+  for (const name of fallbacks.slice(0, -1)) world.leaveRoomFor(name, 'deletes');
   story.written(story.put('p', 'X', { w: 3 }));
   expect(refusals.seen).toBe(fallbacks.length - 1);
   expect(story.holds(must(fallbacks.at(-1), 'a fallback'))).toEqual(['X']);
