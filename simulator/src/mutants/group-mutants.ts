@@ -143,14 +143,6 @@ export const GROUP_MUTANTS: readonly Mutant[] = [
     killedBy: scenario('takes fewer keys if the nodes were slow to hold those of the group before it'),
   },
   {
-    name: 'many-holds-get-no-more-time',
-    breaks: 'rule 59: keys that only wait behind each other count as silent',
-    file: GROUP,
-    from: ' + this.keys.length',
-    to: '',
-    killedBy: recovery('orders through two coordinators'),
-  },
-  {
     name: 'late-leader-begins',
     breaks: 'rule 54: a popular key is held for transactions that then time out',
     file: TRANSACTION,

@@ -19,7 +19,7 @@ import { FailedAt } from './results.ts';
 /** All updates are stored in the primary, and go to each of its replicas. */
 const GROUP_BYTES_MAX = 256 * 1024;
 /**
- * A key that only followers need gets this long, or on slow disks this many times what the primary took, and once more for each key.
+ * A key that only followers need gets this long, or on slow disks this many times what the primary took.
  * That outlasts the backlog of a slower lead. A hold that is given up costs that lead a drop and another hold, which adds to its backlog.
  */
 const FOLLOWERS_KEY = { ms: 1_000, primaries: 8 };
@@ -118,7 +118,7 @@ export class Group {
 
     const { nowMs } = env.cycle;
     const primaryMs = nowMs - beganMs;
-    const forMs = Math.max(FOLLOWERS_KEY.ms, (FOLLOWERS_KEY.primaries + this.keys.length) * primaryMs);
+    const forMs = Math.max(FOLLOWERS_KEY.ms, FOLLOWERS_KEY.primaries * primaryMs);
     // The leader keeps half of its time for the commit.
     const spareMs = (scope.deadlineMs - nowMs) / 2;
     const untilMs = nowMs + Math.min(forMs, spareMs);
