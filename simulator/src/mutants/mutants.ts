@@ -949,10 +949,14 @@ export const MUTANTS: readonly Mutant[] = [
     file: REPLICAS,
     from: 'const isAuthoritative = ring.isOwner(vnode, name) && !this.isRefilling;',
     to: 'const isAuthoritative = !this.isRefilling;',
+    killedBy: {
+      file: 'simulator/src/scenarios/reconfiguration/moves.integration.test.ts',
+      title: 'a joining node serves no reads before it is filled',
+    },
     and: {
       file: QUERIES,
-      from: 'this.replies.owners = owners;',
-      to: 'this.replies.owners = owners.map((name, slot) => preferences.transitionReplicas[slot] ?? name);',
+      from: 'const preferences = env.preferences(this.vnode);',
+      to: 'const real = env.preferences(this.vnode); const preferences = { ...real, owners: real.owners.map((name, slot) => real.transitionReplicas[slot] ?? name) };',
     },
   },
   {

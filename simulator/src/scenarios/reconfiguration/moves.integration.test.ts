@@ -469,6 +469,19 @@ describe('membership changes (rule 10)', () => {
     expect(story.row(D, 'hints')).toBeUndefined();
   });
 
+  it('a joining node serves no reads before it is filled', () => {
+    const story = new Story({ seed: 16, storage: 3 });
+    const { world } = story;
+    for (const key of keys) story.written(story.put('p', 'before', { key, w: 3 }));
+    startSpareNodes(story, 'n4');
+    world.tap({ to: 'n4', kind: 'refillResponse' }, 'drop');
+    expect(world.operator.change('n1', { verb: 'join', names: ['n4'] })).toBeUndefined();
+    world.run(3_000);
+    world.tap({ to: ['n1', 'n2', 'n3'], kind: 'read' }, { delayMs: 200 });
+    for (const key of keys)
+      expect(story.found(story.get('q', { key, r: 1, ...strict })).values).toEqual(['before']);
+  });
+
   it('a joining node accepts no hints, which would be lost if the join were cancelled', () => {
     const story = new Story({ seed: 16, storage: 3 });
     const { world, A, B } = story;
