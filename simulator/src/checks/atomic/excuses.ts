@@ -94,7 +94,9 @@ export class Excuses {
           ? remaining
           : slots.flat();
       if (isRemaining && !sources.includes(pod)) continue;
-      if (sources.some((node) => node !== pod && this.has(node, key, lost))) continue;
+      // The disk of a removed member may be intact, but no node can fetch from it.
+      if (sources.some((node) => node !== pod && !ring.isRemoved(node) && this.has(node, key, lost)))
+        continue;
       if (
         isMajorityOf(
           config,
