@@ -108,8 +108,10 @@ it('a tombstone that one owner has not pruned does not return beside the write t
   expect(siblings).toEqual([1, 1, 1]);
 });
 
-// @rule 8
-it('a watch does not read a key over and over whose owner has restarted during a reap round', () => {
+const isRepair = ({ kind }: { kind: string }) => /^(?:tree|rows)/.test(kind);
+
+/** Returns a story in which B keeps superseded ids that the other owners prune on every access. */
+function restartedDuringRound() {
   const { story, world, writer, write, rounds } = busyCluster((n) => ({
     idempotencyKey: 'writer',
     sequence: n,
@@ -132,6 +134,33 @@ it('a watch does not read a key over and over whose owner has restarted during a
   world.until(() => world.newest?.reaped?.atMs !== before, ROUND_MS);
   world.crash(story.B);
   world.start(story.B);
+  return { story, world };
+}
+
+// @rule 8
+it('anti-entropy takes no superseded ids from a busy row, so that owners cannot swap their states over and over', () => {
+  const { story, world } = restartedDuringRound();
+  const idsAt = (owner: string) => story.stateAt(owner)?.supersededIds.length;
+  // A get makes A and C prune. Only A gets the ids back, and then only C talks to it.
+  const cut = [
+    world.tap({ from: story.C, where: isRepair }, 'drop'),
+    world.tap({ to: story.C, where: isRepair }, 'drop'),
+  ];
+  world.run(10_000);
+  world.tap({ kind: 'merge' }, 'drop');
+  story.response(story.get('p', { r: 3 }));
+  world.run(20_000);
+  const all = idsAt(story.B);
+  expect(story.owners.filter((owner) => idsAt(owner) === all)).toEqual([story.A, story.B]);
+  world.tap({ from: story.B, where: isRepair }, 'drop');
+  for (const tap of cut) tap.stop();
+  expect(world.until(() => idsAt(story.A) !== all, 20_000)).toBeUndefined();
+  expect(idsAt(story.C)).toBe(all);
+});
+
+// @rule 8
+it('a watch does not read a key over and over whose owner has restarted during a reap round', () => {
+  const { story, world } = restartedDuringRound();
   world.run(10_000);
   const reads = world.tap({ kind: 'read' }, 'watch');
   new Watcher(story, { key: story.key, isPrefix: false }).connect('p');

@@ -119,7 +119,10 @@ export class Replicas {
     const decoded = entries.flatMap((entry) => this.decodeEntry(cycle, from, entry) ?? []);
     const merged: MergedEntry[] = [];
     for (const { entry, at, part } of decoded) {
-      const before = this.find('rows', at);
+      // After the pass only busy rows are pruned. An owner would drop the ids that it has just sent, and two would swap their states.
+      const before = this.pruner.isDone
+        ? this.toStoredRow(this.store.get('rows', at))
+        : this.find('rows', at);
       const result = mergeInto(before, part, entry.singleAttempt, undefined, this.minter(cycle), NOT_A_HINT);
       if (result.kind === 'clone') {
         cycle.effects.push(log('alarm', 'identity_clone', { name: this.options.name }));
