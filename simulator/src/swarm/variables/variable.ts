@@ -37,6 +37,15 @@ export class Variable {
     this.value = undefined;
   }
 
+  /** A touch with an unknown outcome may have renewed a value that was still there when it began. */
+  mayExpireAfter(seconds: number, span: Span): void {
+    const { firstMs, lastMs } = this;
+    if (span.beganMs > lastMs) return;
+    this.expireAfter(seconds, span);
+    this.firstMs = Math.min(this.firstMs, firstMs);
+    this.lastMs = Math.max(this.lastMs, lastMs);
+  }
+
   expireAfter(seconds: number, { beganMs, endedMs }: Span): void {
     const ttlMs = seconds === 0 ? Number.POSITIVE_INFINITY : seconds * 1_000;
     this.firstMs = beganMs + ttlMs - SLACK_MS;

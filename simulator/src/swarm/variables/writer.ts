@@ -22,7 +22,7 @@ export interface WriterOptions {
   readonly count: (result: string) => void;
 }
 
-type Response = NonNullable<Exchange['response']> & Span;
+type Response = NonNullable<Exchange['response']> & Span & { readonly hadUnknownOutcome: boolean };
 type Fields = Readonly<Record<string, string>>;
 
 /** The clients' time for one attempt, and their first pause after a failure. */
@@ -117,6 +117,7 @@ export class Writer {
     if (response.status === 204) this.variable.expireAfter(seconds, response);
     // Otherwise the value may only just have expired, and still be there by another coordinator's clock.
     else if (hasOutlastedTtl) this.variable.delete();
+    else if (response.hadUnknownOutcome) this.variable.mayExpireAfter(seconds, response);
   }
 
   /** Deletes with the context of a read, as the clients do, or without one. */
@@ -175,7 +176,7 @@ export class Writer {
       count(`one writer ${status ?? 'no response'}`);
       if (response?.text.includes('"ownersDown"') === true) this.blame('a get took owners for down');
       if (response !== undefined && status !== undefined && status < 500 && status !== 429)
-        return { ...response, beganMs, endedMs: world.nowMs };
+        return { ...response, beganMs, endedMs: world.nowMs, hadUnknownOutcome: 'circlet-retry' in retry };
       if (response?.text.includes('"outcome":"none"') !== true) retry['circlet-retry'] = 'true';
       await gateways.wait(RETRY_MS);
     }
