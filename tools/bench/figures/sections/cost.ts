@@ -2,7 +2,7 @@ import { markdownTable } from '../../../docs/markdown-table.ts';
 import { measureRequests } from '../../peers/main.ts';
 import { STEADY_PER_SECOND } from '../../peers/workloads.ts';
 import type { Samples } from '../../runner/rounds.ts';
-import { medianOf, ratioOf, rounded, roundsOf } from '../cells.ts';
+import { medianOf, percent, ratioOf, rounded, roundsOf } from '../cells.ts';
 import type { Section } from '../section.ts';
 import { STORES, startersOf } from '../stores.ts';
 
@@ -40,7 +40,7 @@ export const cost: Section = {
         title,
         ...['p50', 'p99'].map((figure) => rounded(medianOf(samples, `${store} steady, ${figure}`))),
         cpuMs(samples, `${store} steady`),
-        `${Math.round(100 * medianOf(samples, `${store} steady, idle`))}%`,
+        percent(medianOf(samples, `${store} steady, idle`)),
       ]),
     ),
     cost: markdownTable(

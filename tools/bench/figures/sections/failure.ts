@@ -16,13 +16,17 @@ const ROWS = [
   ["etcd's follower", 'etcd follower', 'impatient'],
 ] as const;
 
+const slowestBefore = (timeline: readonly number[]) =>
+  // A write of the last step can still meet the fault.
+  Math.max(...timeline.slice(0, -TIMELINE.fromMs / TIMELINE.stepMs - 1));
+
 export const failure: Section = {
   name: 'failure',
 
   async measure() {
     const { gaps, slowest, timelines } = await measureGaps({
       etcd: true,
-      rate: 100,
+      rate: 50,
       seconds: 2,
       warmUp: 3_000,
       rounds: 2,
@@ -32,9 +36,10 @@ export const failure: Section = {
 
   tables: (samples) => ({
     failure: markdownTable(
-      ['Process', 'Killed: slowest write', 'Gap', 'Frozen: slowest write', 'Gap'],
+      ['Process', 'Healthy', 'Killed: slowest write', 'Gap', 'Frozen: slowest write', 'Gap'],
       ROWS.map(([title, victim, client]) => [
         title,
+        rounded(slowestBefore(roundsOf(samples, `timeline ${victim} frozen, ${client} client`))),
         ...['killed', 'frozen'].flatMap((fault) => {
           const name = `${victim} ${fault}, ${client} client`;
           return [withRange(roundsOf(samples, `slowest ${name}`)), rounded(medianOf(samples, `gap ${name}`))];
