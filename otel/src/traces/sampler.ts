@@ -1,4 +1,4 @@
-import type { Logger } from '../log.ts';
+import type { Logger } from 'pino';
 
 /**
  * Implements OTEL_TRACES_SAMPLER and OTEL_TRACES_SAMPLER_ARG (OpenTelemetry, "General SDK configuration").
