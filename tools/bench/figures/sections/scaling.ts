@@ -54,7 +54,7 @@ export const scaling: Section = {
       return { label: `${nodes} nodes`, colour: 'blue', value, text: rounded(value) };
     });
     const title = `Puts a second on SQLite, with each node's disk held to ${IOPS} IOPS`;
-    return barChart('Four times the nodes take four times the writes', [{ title, bars }], {
+    return barChart('Writes grow with the nodes', [{ title, bars }], {
       columns: 1,
       labelWidth: 68,
       textWidth: 56,
