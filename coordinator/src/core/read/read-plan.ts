@@ -102,11 +102,11 @@ function quorumLatencyMs(
   need: number,
   latencyOf: (view: NodeView) => number,
 ): number {
+  const latencies = views.map(latencyOf);
   let quorumMs = Number.POSITIVE_INFINITY;
-  for (const view of views) {
-    const ms = latencyOf(view);
+  for (const ms of latencies) {
     let within = 0;
-    for (const other of views) if (latencyOf(other) <= ms) within++;
+    for (const other of latencies) if (other <= ms) within++;
     if (within >= need) quorumMs = Math.min(quorumMs, ms);
   }
   return quorumMs;
