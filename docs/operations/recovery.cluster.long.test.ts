@@ -1,6 +1,6 @@
 import { execFileSync, spawn, spawnSync } from 'node:child_process';
 import { once } from 'node:events';
-import { readdirSync, readFileSync, rmSync } from 'node:fs';
+import { mkdirSync, readdirSync, readFileSync, rmSync, symlinkSync } from 'node:fs';
 import { join } from 'node:path';
 import { freePorts } from '@circlet/cluster/free-ports.ts';
 import { circletOutput } from '@circlet/cluster/testing/circlet.ts';
@@ -116,6 +116,16 @@ it.each(Object.entries({ sqlite, rocksdb }))(
   },
   180_000,
 );
+
+it("RocksDB's commands fail and leave the store in place if a file cannot be copied", () => {
+  const [DIR, COPY_FROM] = [temporaryFolder(), temporaryFolder()];
+  mkdirSync(join(DIR, 'store.rocksdb'));
+  symlinkSync(join(DIR, 'store.rocksdb/000009.sst'), join(COPY_FROM, '3'));
+  // An operator's shell has no -e.
+  const { status } = spawnSync('sh', ['-c', `${rocksdb}`], { env: { ...process.env, DIR, COPY_FROM } });
+  expect(status).toBe(1);
+  expect(readdirSync(join(DIR, 'old'))).toEqual([]);
+});
 
 it('"Deleted files" saves the data of "circlet dev" after its whole directory was deleted', async () => {
   const data = join(temporaryFolder(), 'dev');
