@@ -6,7 +6,7 @@ import { type LocalCluster, startLocalCluster } from '@circlet/cluster/testing/l
 import { until, untilSucceeds } from '@circlet/cluster/testing/until.ts';
 import { ContextTokens } from '@circlet/coordinator/service/context-token.ts';
 import { readSecrets } from '@circlet/shared/adapters/secrets.ts';
-import { RING_END } from '@circlet/storage/core/store/store.ts';
+import { rangeOf } from '@circlet/shared/merkle/range.ts';
 import { cpuUs } from './cpu.ts';
 import { fillStores, locate, nameOf } from './filled-store.ts';
 import { type BenchResponse, Client, type Credentials, expectStatus } from './load.ts';
@@ -95,7 +95,7 @@ export class BenchCluster {
     await fillStores(
       filled.map(({ dataDir }) => dataDir),
       keys,
-      (store, prefix) => owned[store]?.[Math.floor((prefix / RING_END) * vnodes.length)] === true,
+      (store, prefix) => owned[store]?.[rangeOf(prefix, 0, vnodes.length).vnode] === true,
     );
     await Promise.all(filled.map(({ name }) => supervisor.start(name)));
     await untilSucceeds('every owner responds again', () => this.get(0, 0, '?r=all'), 60_000);
