@@ -119,7 +119,8 @@ export class Replicas {
     const decoded = entries.flatMap((entry) => this.decodeEntry(cycle, from, entry) ?? []);
     const merged: MergedEntry[] = [];
     for (const { entry, at, part } of decoded) {
-      // After the pass only busy rows are pruned. An owner would drop the ids that it has just sent, and two would swap their states.
+      // Once the pruner is done, `find` still takes old superseded ids from rows that were written during the reap round.
+      // Here an owner would then drop the ids that it has just sent to a peer, and the two would swap their states.
       const before = this.pruner.isDone
         ? this.toStoredRow(this.store.get('rows', at))
         : this.find('rows', at);
