@@ -10,6 +10,7 @@ import {
   type Store,
   type Table,
 } from '../src/core/store/store.ts';
+import { rowsAt } from '../src/core/transfer/positions.ts';
 
 /** A storage engine under test. Every engine must pass the suite in {@link conforms}. */
 export interface Engine {
@@ -249,12 +250,19 @@ export function conforms(engine: Engine): void {
 
     it('a value that shrinks and grows leaves nothing of its earlier sizes', () => {
       const store = create();
-      put(store, table, at(1, 'ab'), 'beside it');
-      for (const size of [5_000, 2_040, 2_041, 0, 4_080, 70_000, 10]) {
-        const value = 'abcdefg'.repeat(size).slice(0, size);
-        put(store, table, at(1, 'a'), value);
-        expect(got(store, table, at(1, 'a'))).toBe(value);
-        expect(everything(store, table, 1)).toEqual([`1 a=${value}`, '1 ab=beside it']);
+      const others: string[] = [];
+      // First alone at its prefix, and then beside a key that arrives while the value is large.
+      for (const neighbour of ['ab', 'ac']) {
+        for (const size of [5_000, 2_039, 2_040, 0, 4_079, 10, 70_000]) {
+          const value = 'abcdefg'.repeat(size).slice(0, size);
+          put(store, table, at(1, 'a'), value);
+          expect(got(store, table, at(1, 'a'))).toBe(value);
+          expect(everything(store, table, 1)).toEqual([`1 a=${value}`, ...others]);
+        }
+        const large = got(store, table, at(1, 'a'));
+        put(store, table, at(1, neighbour), 'beside it');
+        others.push(`1 ${neighbour}=beside it`);
+        expect(got(store, table, at(1, 'a'))).toBe(large);
       }
     });
 
@@ -460,6 +468,7 @@ export function conforms(engine: Engine): void {
           else store.rollback();
           if (!commits) model = before;
           expect(everything(store, 'rows', 3)).toEqual(sorted(model));
+          expect(PLACES.flatMap((prefix) => rowsAt(store, prefix)).map(format)).toEqual(sorted(model));
           expect(store.count('rows')).toBe(model.size);
         }
         store.close();
@@ -501,7 +510,8 @@ type StoreOperation =
   | { readonly kind: 'scan'; readonly place: number; readonly name: string; readonly limit: number }
   | { readonly kind: 'within'; readonly place: number; readonly name: string; readonly limits: ScanLimits };
 
-const place = fc.constantFrom(0, 1, 2, 3, LAST);
+const PLACES = [0, 1, 2, 3, LAST];
+const place = fc.constantFrom(...PLACES);
 const name = fc.constantFrom('a', 'b', 'c', 'd');
 const step: fc.Arbitrary<StoreOperation> = fc.oneof(
   { weight: 3, arbitrary: fc.record({ kind: fc.constant('put' as const), place, name }) },

@@ -5,7 +5,8 @@ import type { KeyRange } from './database.ts';
  * The first byte of a key names its table. Rows, hints and meta records are in ring order, and can have several
  * pieces (`pieces.ts`):
  *
- *     rows, hints, meta   tag, prefix, 0, key              the first piece
+ *     rows                tag, prefix                      the first piece of the only row there (`first-pieces.ts`)
+ *     rows, hints, meta   tag, prefix, 0, key              any other first piece
  *                         tag, prefix, 1, key, number      each further piece
  *     names               tag, key                         the key index; the value is the prefix
  *     intents             tag, key
@@ -32,11 +33,9 @@ export function pieceKey(table: PiecedTable, { prefix, key }: Locator, piece = 0
   return bytes;
 }
 
-/** Returns the entry whose first piece has this key, or undefined for a further piece. */
-export function locatorOf(stored: Buffer): Locator | undefined {
-  if (stored[KIND_AT] !== 0) return undefined;
-  return { prefix: stored.readDoubleBE(1), key: new Uint8Array(stored.subarray(KEY_AT)) };
-}
+export const isFurtherPiece = (stored: Buffer): boolean => stored[KIND_AT] === 1;
+
+export const prefixOfPiece = (stored: Buffer): number => stored.readDoubleBE(1);
 
 export function taggedKey(table: keyof typeof TAGS, key: Uint8Array): Buffer {
   const bytes = Buffer.allocUnsafe(1 + key.length);
@@ -53,11 +52,13 @@ export function bytesOfNumber(number: number): Buffer {
   return bytes;
 }
 
-/** Sorts before every entry with this prefix, and after all with a lower one. */
-export const boundKey = (table: Table, prefix: number): Buffer => taggedKey(table, bytesOfNumber(prefix));
-
-/** Returns the lowest key that sorts after this one. */
-export const keyAfter = (key: Buffer): Buffer => Buffer.concat([key, Uint8Array.of(0)]);
+/** Sorts before every other key with this prefix, and after all with a lower one. */
+export function boundKey(table: Table, prefix: number): Buffer {
+  const bytes = Buffer.allocUnsafe(KIND_AT);
+  bytes[0] = TAGS[table];
+  bytes.writeDoubleBE(prefix, 1);
+  return bytes;
+}
 
 export function rangeOf(table: keyof typeof TAGS): KeyRange {
   return { from: Buffer.of(TAGS[table]), end: Buffer.of(TAGS[table] + 1) };

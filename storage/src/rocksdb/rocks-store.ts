@@ -2,6 +2,7 @@ import { randomBytes } from 'node:crypto';
 import {
   ABSENT,
   type Entry,
+  justBefore,
   type Locator,
   type Lookup,
   RING_END,
@@ -16,20 +17,21 @@ import { SlowReads } from '../engines/durable/slow-reads.ts';
 import { StoreLock } from '../engines/durable/store-lock.ts';
 import { StoreDamaged } from '../engines/errors.ts';
 import { CommitPath } from './commit-path.ts';
-import type { Database } from './database.ts';
+import type { Borrowed, Database } from './database.ts';
 import { DiskFull } from './errors.ts';
+import { deleteFirstPiece, findFirstPiece, isSharedMark, type Place, putFirstPiece } from './first-pieces.ts';
 import {
   boundKey,
   bytesOfNumber,
-  keyAfter,
-  locatorOf,
+  isFurtherPiece,
   type PiecedTable,
   pieceKey,
+  prefixOfPiece,
   rangeOf,
   taggedKey,
   untagged,
 } from './keys.ts';
-import { joinPieces, lengthOf, writePieces } from './pieces.ts';
+import { firstPieceOf, joinPieces, keyOf, lengthOf, writeFurtherPieces } from './pieces.ts';
 import { ROCKSDB_FILES } from './store-files.ts';
 
 /** About what RocksDB and the key index add to an entry, besides a second copy of its key. */
@@ -38,7 +40,9 @@ const EMPTY = new Uint8Array(0);
 
 /** What is known of an entry. `length` is undefined if it is absent. */
 interface KnownEntry {
-  readonly key: Buffer;
+  readonly table: PiecedTable;
+  readonly at: Locator;
+  readonly place: Place;
   readonly length: number | undefined;
   readonly value?: Uint8Array | undefined;
 }
@@ -137,16 +141,25 @@ export class RocksStore implements Store {
     const entries: Entry[] = [];
     if (this.count(table) === 0) return { entries, isAll: true };
     let size = 0;
-    const from = after === undefined ? boundKey(table, 0) : keyAfter(pieceKey(table, after));
-    const isAll = this.database.scan({ from, end: boundKey(table, end) }, (key, first) => {
-      const at = locatorOf(key);
-      if (at === undefined) return true;
-      const value = joinPieces(this.database, table, at, { bytes: first, end: first.length });
-      entries.push({ kind: 'found', at, value });
-      size += value.length;
+    const range = { from: boundKey(table, after?.prefix ?? 0), end: boundKey(table, end) };
+    const isAll = this.database.scan(range, (key, first) => {
+      if (isFurtherPiece(key) || isSharedMark(first.length)) return true;
+      const prefix = prefixOfPiece(key);
+      if (prefix === after?.prefix && keyOf(first).compare(after.key) <= 0) return true;
+      const entry = this.entryOf(table, prefix, { bytes: first, end: first.length });
+      entries.push(entry);
+      size += entry.value.length;
       return entries.length < limit && size < bytes;
     });
     return { entries, isAll };
+  }
+
+  rowsAt(prefix: number): readonly Entry[] {
+    const first = this.database.get(boundKey('rows', prefix));
+    if (first === undefined) return [];
+    return isSharedMark(first.end)
+      ? this.scan('rows', justBefore(prefix), Number.POSITIVE_INFINITY, prefix + 1)
+      : [this.entryOf('rows', prefix, first)];
   }
 
   scanKeys(from: Uint8Array, end: Uint8Array, limit: number, reverse = false): readonly Locator[] {
@@ -248,28 +261,35 @@ export class RocksStore implements Store {
     }
   }
 
+  private entryOf(table: Table, prefix: number, first: Borrowed): Extract<Entry, { kind: 'found' }> {
+    const at = { prefix, key: new Uint8Array(keyOf(first.bytes)) };
+    return { kind: 'found', at, value: joinPieces(this.database, table, at, first) };
+  }
+
   /** Looks an entry up, and loads its value unless that exceeds `bytesMax`. */
   private read(table: PiecedTable, at: Locator, bytesMax: number): KnownEntry {
-    const key = pieceKey(table, at);
-    if (table === 'hints' && this.count(table) === 0) return { key, length: undefined };
+    if (table === 'hints' && this.count(table) === 0)
+      return { table, at, place: { kind: 'shared', storedKey: pieceKey(table, at) }, length: undefined };
     const last = this.lastRead;
-    if (last?.key.equals(key) === true && (last.value !== undefined || !isWanted(last.length, bytesMax)))
-      return last;
+    const isLast = last !== undefined && isEntry(last, table, at);
+    if (isLast && (last.value !== undefined || !isWanted(last.length, bytesMax))) return last;
     const beganMs = performance.now();
-    const first = this.database.get(key);
+    const { place, first } = findFirstPiece(this.database, table, at);
     const length = first && lengthOf(first.bytes);
     const value =
       first && isWanted(length, bytesMax) ? joinPieces(this.database, table, at, first) : undefined;
     this.slowReads.record(beganMs, performance.now(), value?.length ?? 0);
-    this.lastRead = { key, length, value };
+    this.lastRead = { table, at: { prefix: at.prefix, key: Buffer.from(at.key) }, place, length, value };
     return this.lastRead;
   }
 
   /** Returns the length of the value that it has replaced, if any. */
   private write(table: PiecedTable, at: Locator, value: Uint8Array | undefined): number | undefined {
-    const old = this.read(table, at, 0).length;
+    const { place, length: old } = this.read(table, at, 0);
     this.lastRead = undefined;
-    writePieces(this.database, table, at, value, old ?? 0);
+    writeFurtherPieces(this.database, table, at, value, old ?? 0);
+    if (value === undefined) deleteFirstPiece(this.database, table, at, place);
+    else putFirstPiece(this.database, at, place, firstPieceOf(at, value));
     const sizeOf = (length: number | undefined) =>
       length === undefined ? 0 : ENTRY_BYTES + 2 * at.key.length + length;
     const { record } = this.commits;
@@ -281,5 +301,8 @@ export class RocksStore implements Store {
 }
 
 const isWanted = (length: number | undefined, bytesMax: number) => length !== undefined && length <= bytesMax;
+
+const isEntry = (known: KnownEntry, table: PiecedTable, { prefix, key }: Locator) =>
+  known.table === table && known.at.prefix === prefix && Buffer.compare(known.at.key, key) === 0;
 
 const metaAt = (name: string): Locator => ({ prefix: 0, key: Buffer.from(name) });

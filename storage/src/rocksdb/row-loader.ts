@@ -1,7 +1,8 @@
 import type { FullKey } from '@circlet/shared/ring/key.ts';
 import type { Locator } from '../core/store/store.ts';
 import { POOL_THREADS, type RowLoader } from '../engines/durable/row-prefetch.ts';
-import { pieceKey } from './keys.ts';
+import { isSharedMark } from './first-pieces.ts';
+import { boundKey, pieceKey } from './keys.ts';
 import { furtherKeys, lengthOf } from './pieces.ts';
 import type { RocksStore } from './rocks-store.ts';
 
@@ -38,7 +39,9 @@ export class RocksRowLoader implements RowLoader {
 
   private async read(at: Locator): Promise<void> {
     const { database } = this.store;
-    const [first] = await database.load([pieceKey('rows', at)]);
+    let [first] = await database.load([boundKey('rows', at.prefix)]);
+    if (first !== undefined && isSharedMark(first.length))
+      [first] = await database.load([pieceKey('rows', at)]);
     const further = first === undefined ? [] : furtherKeys('rows', at, lengthOf(first));
     if (further.length > 0) await database.load(further);
   }

@@ -5,7 +5,7 @@ import { readSynced } from '../engines/durable/read-synced.ts';
 import { StoreUnusable } from '../engines/errors.ts';
 
 export const WATERMARK_FILE = 'WATERMARK';
-const FORMAT = 1;
+const FORMAT = 2;
 const RECORD_BYTES = 16;
 
 /**
@@ -23,7 +23,7 @@ export class Watermark {
     this.path = join(storePath, WATERMARK_FILE);
   }
 
-  /** Returns 0 if the file is missing or corrupt. Throws {@link StoreUnusable} for the format of a later release. */
+  /** Returns 0 if the file is missing or corrupt. Throws {@link StoreUnusable} for another format. */
   read(): number {
     const bytes = readSynced(this.path);
     if (bytes.length < RECORD_BYTES || bytes.readUInt32BE(0) !== crc32(bytes.subarray(4))) return 0;

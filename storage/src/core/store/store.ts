@@ -26,6 +26,8 @@ export interface Store {
   scan(table: Table, after: Locator | undefined, limit: number, end?: number): readonly Entry[];
   /** Scans like `scan`, with a byte limit as well: a few hundred rows can take hundreds of megabytes. */
   scanWithin(table: Table, after: Locator | undefined, limits: ScanLimits): ScanResult;
+  /** Returns the rows with this prefix, as a scan would. An engine has it if its scans cost more than its lookups. */
+  rowsAt?(prefix: number): readonly Entry[];
   /**
    * Returns at most `limit` keys of the key index in byte order, from `from` up to but excluding `end`. With
    * `reverse`, it begins at the top of that range and descends. The index covers the `rows` table, and may still

@@ -53,7 +53,7 @@ export function scanRange(
 
 /** Returns all rows at a position. A peer would treat any row that is left out as absent. */
 export function rowsAt(store: Store, prefix: number): readonly Entry[] {
-  return store.scan('rows', justBefore(prefix), ROWS_MAX, prefix + 1);
+  return store.rowsAt?.(prefix) ?? store.scan('rows', justBefore(prefix), ROWS_MAX, prefix + 1);
 }
 
 export function groupByPosition(rows: readonly Entry[]): readonly RowGroup[] {
