@@ -135,9 +135,17 @@ class SqliteEngine implements Engine {
         if (this.reserve.isDue) this.guard.measureRoom();
       }
     };
+    const countRows = () =>
+      void run(
+        'row_count',
+        Number.POSITIVE_INFINITY,
+        () => store.isCounting,
+        (rows) => store.countMoreRows(rows),
+      ).catch(fatal);
     let seconds = 0;
     this.guard.start(fatal, () => {
       seconds++;
+      countRows();
       if (seconds % TIDY_EVERY_SECONDS === 0) store.tidyNames(true, 1);
       run(
         'key_index',
@@ -161,12 +169,7 @@ class SqliteEngine implements Engine {
         1,
       ).catch(fatal);
     });
-    run(
-      'row_count',
-      Number.POSITIVE_INFINITY,
-      () => store.countedShare < 1,
-      (rows) => store.countMoreRows(rows),
-    ).catch(fatal);
+    countRows();
   }
 
   /** Closing the store checkpoints its WAL. */

@@ -263,6 +263,25 @@ describe('the count of rows after a clean stop', () => {
     store.close();
   });
 
+  it.each(['runs on', 'stops first'])('a store counts again after rows have vanished, if it %s', (next) => {
+    const path = stopped();
+    const file = new DatabaseSync(path);
+    file.exec('DELETE FROM rows WHERE h IN (SELECT h FROM rows LIMIT 100)');
+    file.close();
+    let store = open(path);
+    store.recountRows();
+    if (next === 'stops first') {
+      // The scrub has corrected the trees.
+      inTransaction(store, () => writeTrees(store, new Uint8Array(0)));
+      saveTrees(store);
+      store.close();
+      store = open(path);
+    }
+    while (store.isCounting) store.countMoreRows();
+    expect(store.count('rows')).toBe(2_400);
+    store.close();
+  });
+
   it.each([
     ['a crash', false],
     ['the stop of an earlier release', true],

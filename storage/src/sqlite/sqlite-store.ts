@@ -74,6 +74,8 @@ export class SqliteStore implements Store {
   private readonly countsAtBegin: Record<Table, number> = { rows: 0, hints: 0 };
   /** The last prefix that has been counted. Later rows are not in `counts` yet. */
   private countedTo = -1;
+  /** Whether rows have vanished since the count began. */
+  private isCountWrong = false;
   /** Where the pass of `repack` goes on, and whether rows have shrunk or gone since it began. */
   private repackFrom = RING_END;
   private hasShrunkRows = true;
@@ -349,7 +351,8 @@ export class SqliteStore implements Store {
   close(isAsItIs = false): void {
     if (this.isWriting) this.rollback();
     try {
-      if (!isAsItIs && this.counts.rows > COUNTED_ON_OPEN) this.unlessFull(() => this.commitCount());
+      const isCountKept = this.counts.rows > COUNTED_ON_OPEN && !this.isCountWrong;
+      if (!isAsItIs && isCountKept) this.unlessFull(() => this.commitCount());
       if (!isAsItIs && this.bytes() <= BYTES_FINISHED_ON_CLOSE) this.unlessFull(() => this.finishNames());
     } finally {
       this.commits.close();
@@ -401,12 +404,26 @@ export class SqliteStore implements Store {
    * the count can be low by about n^2 / 2^53. Must not be called inside a commit group.
    */
   countMoreRows(rows = COUNTED_PER_SLICE): boolean {
-    if (this.countedTo === RING_END) return false;
+    if (!this.isCounting) return false;
+    // A count runs to its end first, because the scrub can go on finding such rows for days.
+    if (this.countedTo === RING_END) {
+      this.counts.rows = 0;
+      this.countedTo = -1;
+      this.isCountWrong = false;
+    }
     const counted = this.rows.countAfter(this.countedTo, rows);
     this.counts.rows += counted.rows;
     this.countedTo = counted.to;
     this.begin();
     return true;
+  }
+
+  get isCounting(): boolean {
+    return this.countedTo < RING_END || this.isCountWrong;
+  }
+
+  recountRows(): void {
+    this.isCountWrong = true;
   }
 
   get countedShare(): number {

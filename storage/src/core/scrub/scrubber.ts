@@ -106,8 +106,11 @@ export class Scrubber {
     const { monoMs } = cycle.now;
     const { suspects, vanished, unindexed, read } = scrub.runSlice(rows, cycle.now, bytes);
     for (const prefix of suspects) this.repairer.onCorruptRow(prefix, monoMs);
-    if (vanished > 0) cycle.effects.push(log('alarm', 'rows_vanished', { leaves: vanished }));
-    if (vanished > 0) usage.discard(monoMs);
+    if (vanished > 0) {
+      cycle.effects.push(log('alarm', 'rows_vanished', { leaves: vanished }));
+      usage.discard(monoMs);
+      this.options.store.recountRows?.();
+    }
     // A scan for changes has passed over such rows.
     if (vanished > 0 || unindexed.length > 0) this.replicas.changes.outdateAll();
     if (unindexed.length === 0 || this.options.store.readOnly) return read;

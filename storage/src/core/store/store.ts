@@ -49,6 +49,8 @@ export interface Store {
   count(table: Table): number;
   /** The share of the ring that the count of rows covers, if the store counts them only after it has opened. */
   readonly countedShare?: number;
+  /** Tells a store that rows have vanished from it, so that it counts them again in the background. */
+  recountRows?(): void;
   /** Returns the bytes that the contents take on disk. The file may be larger. */
   bytes(): number;
   /** Asks an engine that keeps deleted entries in its files to remove them soon. Call it beside a write. */
