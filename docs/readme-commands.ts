@@ -3,7 +3,7 @@ import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import type { NewUser } from '../tools/testing/new-user.ts';
 
-/** A trailing comment can say that a command "keeps running", what it "prints:", or that it "returns both:" of two values. */
+/** A trailing comment can say that a command "keeps running", what it "prints:", or that it returns "both:" of two values. */
 export interface ReadmeCommand {
   readonly command: string;
   readonly keepsRunning?: boolean;
@@ -23,7 +23,7 @@ function commandsOf(page: string): readonly ReadmeCommand[] {
         command,
         keepsRunning: comment.startsWith('keeps running'),
         prints: /^prints: (.*)/.exec(comment)?.[1],
-        siblings: /^returns both: (.*)/.exec(comment)?.[1]?.split(' and '),
+        siblings: /\bboth: (.*)/.exec(comment)?.[1]?.split(' and '),
       };
     });
 }
