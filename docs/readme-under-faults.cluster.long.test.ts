@@ -53,7 +53,12 @@ it('the README and "Try a failure" stay true while NATS stalls and restarts', {
     kill: (name) => sendControl(data, 'kill', name),
     start: (name) => sendControl(data, 'start', name),
   };
-  const faults = new ShortFaults(processes, { names: ['nats-0'], seed: Date.now() % 2 ** 31 });
+  // These commands do not retry, and a coordinator refuses requests once its only server has been frozen for 2.5 s.
+  const faults = new ShortFaults(processes, {
+    names: ['nats-0'],
+    stallMsMax: 2_000,
+    seed: Date.now() % 2 ** 31,
+  });
   try {
     // Each round has its own keys, because the README begins with an empty cluster.
     for (let round = 0; faults.history.length < 8 && !faults.hasFailed; round++)

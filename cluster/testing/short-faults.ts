@@ -16,6 +16,7 @@ export interface ShortFaultsOptions {
   readonly names: readonly string[];
   /** How many of them can fail at once: 1 by default. */
   readonly atOnceMax?: number;
+  readonly stallMsMax?: number;
   readonly seed?: number;
 }
 
@@ -26,12 +27,17 @@ export class ShortFaults {
   hasFailed = false;
   readonly #processes: Processes;
   readonly #random: Prng;
+  readonly #stallMsMax: number;
   readonly #running: Promise<void>;
   #isStopped = false;
 
-  constructor(processes: Processes, { names, atOnceMax = 1, seed = 1 }: ShortFaultsOptions) {
+  constructor(
+    processes: Processes,
+    { names, atOnceMax = 1, stallMsMax = 3_000, seed = 1 }: ShortFaultsOptions,
+  ) {
     this.#processes = processes;
     this.#random = new Prng(seed);
+    this.#stallMsMax = stallMsMax;
     this.#running = this.#run(names, atOnceMax);
     this.#running.catch(() => (this.hasFailed = true));
   }
@@ -60,7 +66,7 @@ export class ShortFaults {
   }
 
   async #stall(name: string): Promise<string> {
-    const ms = this.#between(500, 3_000);
+    const ms = this.#between(500, this.#stallMsMax);
     const pid = this.#processes.pidOf(name);
     process.kill(pid, 'SIGSTOP');
     await delay(ms);
