@@ -1,5 +1,15 @@
-import { cpSync, readdirSync, readFileSync, renameSync, rmSync, statSync, truncateSync } from 'node:fs';
+import {
+  cpSync,
+  readdirSync,
+  readFileSync,
+  renameSync,
+  rmSync,
+  statSync,
+  truncateSync,
+  writeFileSync,
+} from 'node:fs';
 import { join } from 'node:path';
+import { crc32 } from 'node:zlib';
 import { must } from '@circlet/shared/assert.ts';
 import { temporaryFolder } from '@circlet/shared/testing/temporary-folder.ts';
 import { afterEach, beforeEach, expect, it, vi } from 'vitest';
@@ -136,6 +146,21 @@ it('a creation that was interrupted is begun again, and is not taken for damage'
   start();
   expect(events).toEqual([]);
   expect(store.count('rows')).toBe(0);
+});
+
+it.each([1, 3])('a store of format %i is refused, and is not taken for damaged', (format) => {
+  put(store, 'rows', at(1), 'kept');
+  engine.close();
+  const own = readFileSync(pathOf('WATERMARK'));
+  const other = Buffer.from(own);
+  other.writeUInt32BE(format, 4);
+  other.writeUInt32BE(crc32(other.subarray(4)));
+  writeFileSync(pathOf('WATERMARK'), other);
+  expect(start).toThrow(`has format ${format}`);
+  writeFileSync(pathOf('WATERMARK'), own);
+  start();
+  expect(events).toEqual([]);
+  expect(got(store, 'rows', at(1))).toBe('kept');
 });
 
 it('a store that was moved takes writes again when it is back', () => {
