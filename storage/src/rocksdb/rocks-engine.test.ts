@@ -20,6 +20,7 @@ import { HostSlices } from '../engines/host-slices.ts';
 import { Database } from './database.ts';
 import { rocksEngine } from './rocks-engine.ts';
 import type { RocksStore } from './rocks-store.ts';
+import { RocksRowLoader } from './row-loader.ts';
 
 const directory = temporaryFolder();
 let stores = 0;
@@ -203,4 +204,17 @@ it('while compactions lag, writes are refused and jobs wait, but reads go on', a
   isBehind.mockRestore();
   await vi.waitUntil(admitsWrite);
   expect(prefetch.isActive).toBe(false);
+});
+
+it.each([
+  ['has its prefix to itself', at(1, 'alone')],
+  ['shares its prefix', at(2, 'shared')],
+])("the prefetch of a row that %s leaves nothing uncached for the node's thread", async (_, row) => {
+  for (const each of [row, at(2, 'other')]) put(store, 'rows', each, 'v'.repeat(5_000));
+  const load = vi.spyOn(store.database, 'load');
+  await new RocksRowLoader(store).load(row.prefix, false, row.key);
+  const reads = [vi.spyOn(store.database, 'get'), vi.spyOn(store.database, 'getMany')];
+  expect(got(store, 'rows', row)).toHaveLength(5_000);
+  const hex = (keys: Buffer[]) => keys.map((key) => key.toString('hex'));
+  expect(hex(load.mock.calls.flat(2))).toEqual(hex(reads.flatMap((read) => read.mock.calls.flat(2))));
 });
