@@ -89,7 +89,9 @@ export class Owners {
       'the owners are ready',
       () => world.logCount('trees_built') === 2 && world.node(IDS.ahead).readiness.ready,
     );
-    this.write([{ n: 0, version: 1 }]);
+    const first = { n: 0, version: 1 };
+    this.write([first]);
+    this.until('both owners have the row to copy', () => this.has(IDS.behind, first));
     const dataDirs = world.storage.map((id) => join(this.folder.path, world.store(id).disk));
     for (const id of world.storage) {
       world.stop(id);
