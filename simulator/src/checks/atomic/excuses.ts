@@ -4,6 +4,12 @@ import { type Copies, isCovered } from '../copies.ts';
 import { isGivenUp, type QuorumConfig, jointConfigsOf, slotsOf } from '../topologies.ts';
 import type { AtomicLedger } from './ledger.ts';
 
+interface LostRow {
+  readonly pod: string;
+  readonly ledger: AtomicLedger;
+  readonly lost: KeyState;
+}
+
 /**
  * Excuses an atomic key when a fault destroys votes in a way that the protocol is not promised to survive.
  * A fault that destroys nothing, or only what enough other replicas still have, excuses nothing.
@@ -14,7 +20,9 @@ export class Excuses {
   /** Whether a node has lost its row of the key and has not recovered it yet. */
   private readonly isUnrepaired: (pod: string, key: Uint8Array) => boolean;
   /** The rows that pods have lost in a rollback, until they recover. */
-  private forgotten: { readonly pod: string; readonly ledger: AtomicLedger; readonly lost: KeyState }[] = [];
+  private forgotten: LostRow[] = [];
+  /** The rows that pods have lost during a move that can still be cancelled. */
+  private lostWhileFilling: LostRow[] = [];
 
   constructor(copies: Copies, ledgers: readonly AtomicLedger[], isUnrepaired: Excuses['isUnrepaired']) {
     this.copies = copies;
@@ -34,6 +42,7 @@ export class Excuses {
       if (!slots.flat().includes(pod)) return;
       this.onLost(ledger, newest, pod, lost);
       if (isRolledBack) this.forgotten.push({ pod, ledger, lost });
+      if (newest.topology.move?.phase === 'filling') this.lostWhileFilling.push({ pod, ledger, lost });
     });
   }
 
@@ -60,8 +69,9 @@ export class Excuses {
   onNextTopology(last: Ring, next: Ring): void {
     // A cancelled move drops its copies, so they no longer make up for what a majority of the owners has lost.
     if (last.topology.move?.phase === 'filling' && next.topology.move === undefined)
-      for (const { pod, ledger, lost } of this.forgotten)
+      for (const { pod, ledger, lost } of this.lostWhileFilling)
         if (!this.has(pod, ledger.key, lost)) this.onLost(ledger, next, pod, lost);
+    if (next.topology.move?.phase !== 'filling') this.lostWhileFilling = [];
     const isReplaced = (node: string) => isGivenUp(last, next, node);
     for (const ledger of this.ledgers) {
       const slots = nodesBySlot(last, ledger.key);
