@@ -53,6 +53,7 @@ function stored(pods: readonly string[], replicas = 3) {
     blame: (invariant: string, what: string) => void blamed.push(`${invariant} ${what}`),
     nowMs: () => clock.ms,
     bootOf: (pod: string) => pod,
+    isOwnActor: () => false,
     leadsUntilMs: () => 0,
     monoMs: () => 0,
     transfers: new StateTransfers(new Map([[0, KEY]])),

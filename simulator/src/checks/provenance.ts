@@ -17,7 +17,7 @@ export class Provenance {
   }
 
   check(key: Uint8Array, before: KeyState | undefined, state: KeyState, pod: string): void {
-    const { blame, nowMs, ledgerOf } = this.options;
+    const { blame, nowMs, ledgerOf, isOwnActor } = this.options;
     const ledger = ledgerOf(key);
     if (ledger === undefined) return;
     for (const { writeId, dots, deleted, writtenAtMs, check, body } of state.siblings) {
@@ -38,7 +38,8 @@ export class Provenance {
         const keyOfActor: KeyLedger = this.actors.get(actor) ?? ledger;
         this.actors.set(actor, keyOfActor);
         if (keyOfActor !== ledger) blame('I9', `actor ${actor} minted dots for two keys`);
-        if (actor.startsWith(`${pod}.`)) this.checkMinted(pod, record, wasStored);
+        // After a crash, a lead can be the first to store its own early dot, as a copy (rule 57).
+        if (isOwnActor(pod, actor)) this.checkMinted(pod, record, wasStored);
       }
       ledger.recordTimestamp(writtenAtMs);
     }

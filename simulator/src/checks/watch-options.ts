@@ -16,6 +16,8 @@ export interface WatchOptions {
   readonly nowMs: () => number;
   /** Returns an id for the pod's current boot. */
   readonly bootOf: (pod: string) => string;
+  /** Returns whether the actor belongs to the pod's current boot. */
+  readonly isOwnActor: (pod: string, actor: string) => boolean;
   /** Returns the latest deadline, on the pod's own clock, of the requests to lead this write. */
   readonly leadsUntilMs: (pod: string, writeId: string) => number | undefined;
   /** Reads the pod's monotonic clock. */

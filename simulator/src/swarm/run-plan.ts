@@ -1,3 +1,4 @@
+import { isActorOf } from '@circlet/shared/causality/dot.ts';
 import { hash } from 'node:crypto';
 import { latin1 } from '@circlet/shared/codec/bytes.ts';
 import type { Message } from '@circlet/shared/protocol/message.ts';
@@ -137,6 +138,7 @@ class Run {
       keyAt: (prefix) => keyAt.get(prefix),
       blame: (invariant, what) => this.blame(invariant, what),
       nowMs: this.nowMs,
+      isOwnActor: (pod, actor) => isActorOf(actor, pod, story?.world.bootOf(pod) ?? ''),
       leadsUntilMs: (pod, writeId) => bus.leadsUntilMs(pod, writeId),
       // The checks see a change only when it is durable, up to one sync after the node made it.
       monoMs: (pod) => (story?.world.monoMs(pod) ?? 0) - (plan.shape.syncMs ?? 0),

@@ -138,6 +138,7 @@ function topologyWatch(nowMs: () => number): ReplicaWatch {
     blame: nothing,
     nowMs,
     bootOf: (pod) => pod,
+    isOwnActor: () => false,
     leadsUntilMs: nothing,
     monoMs: nowMs,
     transfers: new StateTransfers(new Map()),
