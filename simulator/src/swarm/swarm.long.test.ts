@@ -21,6 +21,13 @@ describe('selected seeds', () => {
     expect(violations).toEqual([]);
   });
 
+  it.for([
+    ['a restarted lead that stores its own early dot as a copy', 731_001_695],
+    ['a corrupt row of the only owner, during a cancelled rise of N,', 731_001_743],
+  ] as const)('%s violates no invariant (seed %i)', { timeout: 120_000 }, ([, seed]) => {
+    expect(runPlan(drawPlan(seed)).violations).toEqual([]);
+  });
+
   it('the convergence time excludes the later check that anti-entropy goes quiet (seed 925014)', () => {
     const plan = drawUnwatchedPlan(925_014);
     const { convergedMs, virtualMs } = runPlan(plan);
