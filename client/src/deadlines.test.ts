@@ -105,6 +105,21 @@ describe('frozen coordinators', () => {
     expect((await timed(clientOf(range(6).map(() => slowOutage)).keys.increment('k'))).result).toBe(1);
   });
 
+  it('a coordinator that is down does not use up the retries while another holds the request', async () => {
+    const stalled: Script = () => (Date.now() < 4_000 ? { ...UNAVAILABLE, afterMs: 4_000 } : {});
+    expect((await timed(clientOf([stalled, () => 'down']).keys.increment('k'))).result).toBe(1);
+  });
+
+  it('the retries still end if the coordinator that holds the request fails every time', async () => {
+    const { keys, sent } = clientOf([() => ({ ...UNAVAILABLE, afterMs: 4_000 }), () => 'down']);
+    expect((await timed(failureOf(keys.increment('k')))).result.code).toBe('quorum_unavailable');
+    expect(sent.filter(({ base }) => base.includes('-0')).length).toBeLessThanOrEqual(6);
+  });
+
+  it('a call to one coordinator that is frozen and one that is down ends with the first timeout', async () => {
+    expect((await timed(failureOf(clientOf([frozen, () => 'down']).keys.increment('k')))).ms).toBe(7_000);
+  });
+
   it('a call avoids the coordinator that was silent when the previous call was aborted', async () => {
     const { keys, sent } = clientOf([frozen, healthy]);
     const caller = new AbortController();

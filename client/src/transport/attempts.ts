@@ -12,6 +12,8 @@ export interface Attempt {
   readonly controller: AbortController;
   /** Another attempt at this write may have been applied, or may still be. */
   readonly isRetry: boolean;
+  /** The attempt follows a failure, while an earlier one is still in flight. */
+  readonly isSideRetry: boolean;
   readonly beganMs: number;
   isSent: boolean;
   /** Called right before the request goes to the transport. Throws if it must not. */
@@ -60,8 +62,10 @@ export class Attempts {
   #settle: ((result: { readonly reply: Reply } | { readonly error: unknown }) => void) | undefined;
   #timer: ReturnType<typeof setTimeout> | undefined;
   #count = 0;
-  /** How many of the attempts were hedges, which do not use up the retries. */
-  #hedges = 0;
+  /** How many of the attempts do not use up the retries: the hedges, and the misses that a response has followed. */
+  #spared = 0;
+  /** How many side retries have reached no coordinator, and are not yet spared. */
+  #misses = 0;
   #position = 0;
   #anySent = false;
   /** An attempt that has ended may have been applied. */
@@ -101,7 +105,7 @@ export class Attempts {
     this.#fail(abortError(signal, this.#obstacle()));
   }
 
-  #begin(coordinator = this.#nextCoordinator()): void {
+  #begin({ coordinator = this.#nextCoordinator(), isHedge = false } = {}): void {
     clearTimeout(this.#timer);
     if (coordinator === undefined) return;
     // An attempt that waits for a connection may be sent at any time.
@@ -113,8 +117,11 @@ export class Attempts {
         throw this.#error ?? new CircletError(TOO_LATE, { code: 'no_response' });
       attempt.isSent = true;
     };
-    const attempt = { coordinator, controller, isRetry, beganMs: performance.now(), isSent: false, onSend };
+    const isSideRetry = !isHedge && this.#inFlight.size > 0;
+    const beganMs = performance.now();
+    const attempt = { coordinator, controller, isRetry, isSideRetry, beganMs, isSent: false, onSend };
     this.#count++;
+    if (isHedge) this.#spared++;
     this.#inFlight.add(attempt);
     this.#scheduleHedge(attempt);
     const hasEnded = (): boolean => this.#inFlight.delete(attempt) && this.#settle !== undefined;
@@ -152,9 +159,7 @@ export class Attempts {
       if (isUrgent || coordinator.pool.respondedAtMs < beganMs || silentMs >= hedgeDelayMs) {
         // With one URL, the hedge would take the next connection to the same machine.
         if (!hasOther) coordinator.closeIdle();
-        const before = this.#count;
-        this.#begin();
-        this.#hedges += this.#count - before;
+        this.#begin({ isHedge: true });
       } else this.#timer = setTimeout(check, hedgeDelayMs - silentMs);
     };
     this.#timer = setTimeout(check, hedgeDelayMs);
@@ -179,16 +184,22 @@ export class Attempts {
     this.#mayBeApplied ||= error.outcome === 'unknown' || hidesFirst;
     // A hedge could still be applied after this refusal. The refusal of a retry is recorded, and stops it.
     if (call.hasReceipt && !error.retryable && !attempt.isRetry && this.#isInDoubt())
-      return this.#begin(attempt.coordinator);
+      return this.#begin({ coordinator: attempt.coordinator });
+    // While A held the request through a stall, B may have been restarting. B's misses must not cost A its retry.
+    if (this.#inFlight.size === 0) {
+      this.#spared += this.#misses;
+      this.#misses = 0;
+    }
     this.#onFailure(error, false);
   }
 
-  #onThrown({ coordinator, isSent }: Attempt, thrown: unknown): void {
+  #onThrown({ coordinator, isSent, isSideRetry }: Attempt, thrown: unknown): void {
     const sent = thrown instanceof TransportError ? thrown.sent : isSent;
     this.#mayBeApplied ||= this.#call.isWrite && sent;
     if (!(thrown instanceof TransportError)) return this.#fail(thrown);
     coordinator.onFailure(this.#parts.now());
     this.#anySent ||= sent;
+    if (isSideRetry && !sent) this.#misses++;
     this.#unreachable.set(coordinator.url, thrown);
     this.#onFailure(noResponse(this.#unreachable, this.#anySent), this.#count < this.#parts.order.length);
   }
@@ -200,7 +211,7 @@ export class Attempts {
     const isSafe = this.#call.idempotent || !this.#mayBeApplied;
     if (!error.retryable || !isSafe || this.#options.isFinal?.(error)) return this.#fail(error);
     if (failsOver) return this.#begin();
-    let delayMs = this.#parts.retry.delayMs(this.#count - this.#hedges, error.retryAfterMs);
+    let delayMs = this.#parts.retry.delayMs(this.#count - this.#spared, error.retryAfterMs);
     if (delayMs !== undefined && this.#options.isUrgent) delayMs = Math.min(delayMs, this.#leftMs() / 4);
     if (delayMs === undefined || delayMs >= this.#leftMs()) return this.#giveUp();
     clearTimeout(this.#timer);
