@@ -148,6 +148,8 @@ async function ownersOf(key: string): Promise<readonly string[]> {
 
 it('a join that is cancelled during the transfer leaves the owners unchanged, and loses no write acknowledged meanwhile', async () => {
   const before = await Promise.all(range(32).map(async (i) => await ownersOf(`k${i}`)));
+  // These make the transfer outlast several reports of its progress.
+  for (const i of range(16)) await clientAt(url).put('b', `ballast-${i}`, largeValue(`ballast-${i}`));
   await cluster.supervisor.addStorage('n5');
   const plan = { digest: '', waitsFor: [''] };
   await until('the join can be planned', async () => {
