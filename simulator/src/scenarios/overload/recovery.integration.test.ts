@@ -39,7 +39,7 @@ const HARD_TRIALS: Readonly<Record<string, Trial>> = {
   },
 };
 
-const SEEDS = [4, 18, 24, 657138044, ...newSeeds(40)];
+const SEEDS = [4, 18, 24, 657138044, 639616732, ...newSeeds(40)];
 
 /** Coordinators block each other's transactions on a popular key, so they clear the calls of 10 s more slowly. */
 const isContended = ({ kinds, coordinators, seconds }: Trial) =>

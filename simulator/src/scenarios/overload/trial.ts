@@ -80,7 +80,9 @@ export function runTrial(trial: Trial, withinMs = RECOVERY_MS): Recovery {
     if (!isServed(before, timeoutMs / 4)) continue;
     disturb(load, trial, perSecond);
     const recovery = recoveryOf(load, before, withinMs);
-    if (recovery.hasRecovered || isServed(start().observe(2 * RECOVERY_MS), timeoutMs / 4)) return recovery;
+    // The undisturbed load must run for longer than the disturbed one, or its own failures would be blamed on the disturbance.
+    const controlMs = 1_000 * trial.seconds + 2 * withinMs;
+    if (recovery.hasRecovered || isServed(start().observe(controlMs), timeoutMs / 4)) return recovery;
   }
   throw new Error('half the peak rate is not served with any timeout');
 }
