@@ -11,6 +11,7 @@ import type { App } from '@circlet/coordinator/http/mount.ts';
 import { CoordinatorPod } from '@circlet/coordinator/pod.ts';
 import { type ApiOptions, serveAdmin, serveApi } from '@circlet/coordinator/serve.ts';
 import { DEFAULT_ENGINE } from '@circlet/storage/engines/data-directory.ts';
+import { openDespiteDamage } from '@circlet/storage/engines/durable/damage.ts';
 import type { OpenEngine } from '@circlet/storage/engines/engine.ts';
 import { memoryEngine } from '@circlet/storage/engines/memory.ts';
 import { isHealthy } from '@circlet/otel/health-server.ts';
@@ -211,7 +212,11 @@ async function until(condition: string, isDone: () => boolean): Promise<void> {
 async function enginesIn(dataDir: string | undefined): Promise<(name: string) => OpenEngine> {
   if (dataDir === undefined) return memoryEngine;
   const engine = await DEFAULT_ENGINE.load();
-  return (name) => engine.forNode({ dataDir: join(dataDir, name), cacheKiB: 32 * 1024 });
+  return (name) => (log) => {
+    const open = () => engine.forNode({ dataDir: join(dataDir, name), cacheKiB: 32 * 1024 })(log);
+    const path = join(dataDir, name, DEFAULT_ENGINE.files.name);
+    return openDespiteDamage({ ...DEFAULT_ENGINE, ...engine }, path, open, log);
+  };
 }
 
 export function secretsIn(dataDir: string | undefined): Secrets {

@@ -280,7 +280,7 @@ export class Supervisor {
     );
   }
 
-  private isRunning(name: string): boolean {
+  isRunning(name: string): boolean {
     return this.children.get(name)?.hasExited === false;
   }
 

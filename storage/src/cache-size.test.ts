@@ -1,5 +1,5 @@
 import { expect, it } from 'vitest';
-import { cacheKiBFor } from './cache-size.ts';
+import { cacheKiBFor, shrinkingCache } from './cache-size.ts';
 
 it.each([
   [0, undefined, 64, []],
@@ -16,5 +16,28 @@ it.each([
     const kiB = cacheKiBFor(1024 * setting, limit && 1024 * limit, ({ event }) => logged.push(event));
     expect(Math.floor(kiB / 1024)).toEqual(cache);
     expect(logged).toEqual(events);
+  },
+);
+
+it.each([
+  [0, 4_096, 0, 1_824, 0],
+  [0, 4_096, 3_000, 173, 0],
+  [64, 4_096, 3_000, 64, 0],
+  [2_048, 4_096, 3_000, 316, 0],
+  [0, 512, 100, 8, 2],
+  [0, 256, 1, 8, 0],
+])(
+  'a setting of %i MiB under a limit of %i MiB, beside indexes of %i MiB, gives a cache of %i MiB and %i alarms in two hours',
+  (setting, limit, indexes, cache, alarms) => {
+    const logged: string[] = [];
+    const cacheBeside = shrinkingCache(
+      1024 * setting,
+      1024 * limit,
+      ({ event }) => logged.push(event),
+      64 * 1024,
+    );
+    const sizes = Array.from({ length: 7_200 }, () => Math.floor(cacheBeside(1024 * indexes) / 1024));
+    expect(new Set(sizes)).toEqual(new Set([cache]));
+    expect(logged).toEqual(Array(alarms).fill('memory_low'));
   },
 );

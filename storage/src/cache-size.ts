@@ -8,6 +8,8 @@ const LEAST_KIB = 8 * MIB;
 const REST_KIB = 384 * MIB;
 /** An engine keeps a header beside each page, and the allocator adds its own. */
 const OVERHEAD = 1.1;
+/** A compaction has the indexes of both its input and its output for a while. */
+const LOW_MEMORY = { afterSeconds: 60, everySeconds: 3_600 };
 
 /** Returns the memory limit of this process's container in KiB, or undefined if it has none. */
 export function memoryLimitKiB(): number | undefined {
@@ -27,8 +29,7 @@ export function cacheKiBFor(
 ): number {
   if (limitKiB === undefined) return settingKiB || UNLIMITED_KIB;
   const spareKiB = limitKiB - REST_KIB - buffersKiB;
-  // By default half is left to the kernel's cache, through which every read and write passes.
-  const cacheKiB = Math.max(LEAST_KIB, Math.floor(spareKiB / (settingKiB === 0 ? 2 : OVERHEAD)));
+  const cacheKiB = largestCacheKiB(settingKiB, spareKiB);
   if (spareKiB < LEAST_KIB)
     log({
       level: 'warn',
@@ -43,4 +44,34 @@ export function cacheKiBFor(
   const reason = '--cache-kib does not fit the memory limit: remove the setting, or raise the limit';
   log({ level: 'warn', event: 'cache_capped', fields: { settingKiB, limitKiB, cacheKiB, reason } });
   return cacheKiB;
+}
+
+/**
+ * Returns a function that gives the cache beside an engine's indexes, which grow with its data. It is called once a second,
+ * and raises an alarm every hour while even the smallest cache does not fit.
+ */
+export function shrinkingCache(
+  settingKiB: number,
+  limitKiB: number,
+  log: (entry: LogEvent) => void,
+  buffersKiB: number,
+): (indexKiB: number) => number {
+  let lowSeconds = 0;
+  return (indexKiB) => {
+    const spareKiB = limitKiB - REST_KIB - buffersKiB - OVERHEAD * indexKiB;
+    // A limit that is too low for an empty store has had its warning at the start.
+    lowSeconds = spareKiB < LEAST_KIB && indexKiB > LEAST_KIB ? lowSeconds + 1 : 0;
+    if (lowSeconds % LOW_MEMORY.everySeconds === LOW_MEMORY.afterSeconds) {
+      const neededKiB = Math.ceil(limitKiB - spareKiB + LEAST_KIB);
+      const reason =
+        "the store's indexes have outgrown the memory limit, so an overload could get the node killed";
+      log({ level: 'alarm', event: 'memory_low', fields: { limitKiB, neededKiB, reason } });
+    }
+    return Math.min(settingKiB || limitKiB, largestCacheKiB(settingKiB, spareKiB));
+  };
+}
+
+function largestCacheKiB(settingKiB: number, spareKiB: number): number {
+  // By default half is left to the kernel's cache, through which every read and write passes.
+  return Math.max(LEAST_KIB, Math.floor(spareKiB / (settingKiB === 0 ? 2 : OVERHEAD)));
 }

@@ -1,8 +1,8 @@
 import { ignoredLogEvent } from '@circlet/shared/config/ignored-settings.ts';
 import { OptionError, type OptionValues } from '@circlet/shared/config/options.ts';
-import { cacheKiBFor, memoryLimitKiB } from './cache-size.ts';
+import { cacheKiBFor, memoryLimitKiB, shrinkingCache } from './cache-size.ts';
 import { claimDataDirectory, engineFor } from './engines/data-directory.ts';
-import type { StoreFiles } from './engines/durable/durable-engine.ts';
+import type { DurableEngine } from './engines/durable/durable-engine.ts';
 import type { OpenEngine } from './engines/engine.ts';
 import { memoryEngine } from './engines/memory.ts';
 import { DATA_DIR_HELP, type storageOptions } from './options.ts';
@@ -10,7 +10,7 @@ import { DATA_DIR_HELP, type storageOptions } from './options.ts';
 export interface ChosenEngine {
   readonly open: OpenEngine;
   /** Undefined for the memory engine. */
-  readonly files: StoreFiles | undefined;
+  readonly durable: DurableEngine | undefined;
 }
 
 /**
@@ -22,7 +22,7 @@ export async function chosenEngine({
   dataDir,
   cacheKib,
 }: OptionValues<typeof storageOptions>): Promise<ChosenEngine> {
-  if (engine === 'memory') return { open: memoryEngine(), files: undefined };
+  if (engine === 'memory') return { open: memoryEngine(), durable: undefined };
   if (dataDir === '') throw new OptionError(`--data-dir or CIRCLET_DATA_DIR is needed: ${DATA_DIR_HELP}`);
   const durable = engineFor(dataDir, engine);
   const loaded = await durable.load();
@@ -32,8 +32,11 @@ export async function chosenEngine({
       log(ignoredLogEvent({ setting: '--engine', why }));
     }
     claimDataDirectory(durable, dataDir);
-    const cacheKiB = cacheKiBFor(cacheKib, memoryLimitKiB(), log, durable.buffersKiB);
-    return loaded.forNode({ dataDir, cacheKiB })(log);
+    const limitKiB = memoryLimitKiB();
+    const cacheKiB = cacheKiBFor(cacheKib, limitKiB, log, durable.buffersKiB);
+    const cacheBeside =
+      limitKiB === undefined ? undefined : shrinkingCache(cacheKib, limitKiB, log, durable.buffersKiB);
+    return loaded.forNode({ dataDir, cacheKiB, cacheBeside })(log);
   };
-  return { open, files: durable.files };
+  return { open, durable };
 }

@@ -1,5 +1,6 @@
-import { existsSync, readdirSync, rmSync, writeFileSync } from 'node:fs';
+import { readdirSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
+import { exists } from './exists.ts';
 import { removePlaceholder } from './engines/data-directory.ts';
 import type { StoreFiles } from './engines/durable/durable-engine.ts';
 import { syncDirectory } from './sync-directory.ts';
@@ -11,7 +12,10 @@ import { syncDirectory } from './sync-directory.ts';
  */
 export const DEPARTED_FILE = 'has-left';
 
-export const hasDeparted = (dataDir: string) => existsSync(join(dataDir, DEPARTED_FILE));
+/** What follows the store's name in the directories that an engine creates. */
+const OWN_DIRECTORY = /^(?:|\.damaged(?:-\d+)?|\.restoring|\.copy|\.unreadable)$/;
+
+export const hasDeparted = (dataDir: string) => exists(join(dataDir, DEPARTED_FILE));
 
 /** Removes the store, its side files and any quarantined copy, and nothing else in the directory. */
 export function depart(files: StoreFiles, dataDir: string): void {
@@ -19,9 +23,10 @@ export function depart(files: StoreFiles, dataDir: string): void {
   // disk may be full.
   writeFileSync(join(dataDir, DEPARTED_FILE), '', { flush: true });
   syncDirectory(dataDir);
-  const stores = files.isDirectory ? ['', '.damaged', '.restoring'].map((end) => files.name + end) : [];
   for (const entry of readdirSync(dataDir, { withFileTypes: true })) {
-    const isOwn = entry.isDirectory() ? stores.includes(entry.name) : entry.name.startsWith(files.name);
+    const isOwnDirectory =
+      files.isDirectory === true && OWN_DIRECTORY.test(entry.name.slice(files.name.length));
+    const isOwn = entry.name.startsWith(files.name) && (!entry.isDirectory() || isOwnDirectory);
     if (isOwn) rmSync(join(dataDir, entry.name), { recursive: true });
   }
   removePlaceholder(dataDir);

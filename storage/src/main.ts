@@ -10,7 +10,7 @@ import { metricsHostCheck } from '@circlet/shared/config/allowed-hosts.ts';
 import { type Ignored, ignoredLogEvent } from '@circlet/shared/config/ignored-settings.ts';
 import type { LogEvent } from '@circlet/shared/host/machine.ts';
 import { givenOptions, helpText, OptionError, readOptions } from '@circlet/shared/config/options.ts';
-import { type HealthReport, OK, serveHealth } from '@circlet/otel/health-server.ts';
+import { type HealthReport, type HealthServer, OK, serveHealth } from '@circlet/otel/health-server.ts';
 import { sendLastSpans } from '@circlet/otel/traces/tracing.ts';
 import { createLogger, writeLog } from '@circlet/otel/log.ts';
 import { Telemetry } from '@circlet/otel/metrics/telemetry.ts';
@@ -28,7 +28,8 @@ import { StoreUnusable } from './engines/errors.ts';
 import { tuneHeap } from './heap.ts';
 import { ignoredAtStart, topologyWarnings } from './ignored-settings.ts';
 import { storageOptions } from './options.ts';
-import { StoragePod } from './pod.ts';
+import { StoragePod, type StoragePodOptions } from './pod.ts';
+import { startDespiteDamage } from './rescue.ts';
 import { VERSION } from './version.ts';
 import { keepEvents } from './saved-events.ts';
 
@@ -61,7 +62,8 @@ async function main(): Promise<void> {
   };
   process.on('SIGUSR2', () => drain());
   const options = readOptions(storageOptions, process.argv.slice(2), process.env);
-  const { open: engine, files } = await chosenEngine(options);
+  const { open: engine, durable } = await chosenEngine(options);
+  const files = durable?.files;
   const hasDisk = files !== undefined;
   if (options.backupDir !== '' && options.backupUrl !== '')
     throw new OptionError('--backup-dir and --backup-url exclude each other: give one');
@@ -110,7 +112,7 @@ async function main(): Promise<void> {
   // The coordinators check the servers' certificates.
   const expiries = watchNatsExpiries({ ...nats, servers: [] });
   telemetry.observe(() => expiryMetrics(expiries()));
-  const pod: StoragePod = new StoragePod({
+  const podOptions: StoragePodOptions = {
     name: options.name,
     cluster: options.cluster,
     secrets,
@@ -160,7 +162,34 @@ async function main(): Promise<void> {
       hasLeft = true;
       stop();
     },
-  });
+  };
+  let started: StoragePod | undefined = undefined;
+  let percentRescued = 0;
+  let healthServer: Promise<HealthServer> | undefined;
+  const serveProbes = () =>
+    (healthServer ??= serveHealth(
+      {
+        startup: isRunning,
+        live: isRunning,
+        ready: (isStrict) => started?.health(isStrict) ?? rescuing(percentRescued),
+      },
+      telemetry,
+      options.metricsHost,
+      options.metricsPort,
+      metricsHostCheck(options),
+    ));
+  const startPod = () => new StoragePod(podOptions);
+  const pod: StoragePod =
+    durable === undefined
+      ? startPod()
+      : await startDespiteDamage(durable, options.dataDir, startPod, {
+          log,
+          onBegin: serveProbes,
+          onProgress: (percent) => {
+            percentRescued = percent;
+          },
+        });
+  started = pod;
   // Only now does the process hold the lock on its data directory.
   if (hasDisk) keepEvents(events, join(options.dataDir, files.name), log, () => !pod.isStoreMissing);
   const text = `${options.name} started, with version ${VERSION}.`;
@@ -172,13 +201,7 @@ async function main(): Promise<void> {
   const alarms = new Alarms(options.name, events, log, pod.alarmChecks);
   telemetry.observeAlarms(alarms.states);
   setInterval(() => alarms.tick(Date.now()), ALARM_TICK_MS).unref();
-  const health = await serveHealth(
-    { startup: isRunning, live: isRunning, ready: (isStrict) => pod.health(isStrict) },
-    telemetry,
-    options.metricsHost,
-    options.metricsPort,
-    metricsHostCheck(options),
-  );
+  const health = await serveProbes();
   tuneHeap();
   logger.info({ version: VERSION, metricsPort: health.port }, 'started');
   const stop = stopOnSignal(async () => {
@@ -213,6 +236,11 @@ async function main(): Promise<void> {
 /** Responding at all is the check. */
 function isRunning(): HealthReport {
   return { checks: { process: OK } };
+}
+
+/** The stop guard lets a node without a topology stop at once. */
+function rescuing(percent: number): HealthReport {
+  return { checks: { store: `being rescued, ${percent}% done`, topology: 'not yet' } };
 }
 
 main().catch((error: unknown) => {

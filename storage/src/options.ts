@@ -109,7 +109,7 @@ export const storageOptions = {
     help: 'Number of complete cluster backups to keep. Degraded and failed backups never displace them.',
   }),
   foundEmpty: flag({
-    help: 'Create an empty cluster even if there are backups of an earlier one. Without it, initial members that have all lost their disks wait for a restore.',
+    help: 'Create an empty cluster even if there are backups or set-aside stores of an earlier one. Without it, initial members that have all lost their disks wait for a restore.',
   }),
   allowedHosts,
   metricsHost,

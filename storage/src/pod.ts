@@ -58,7 +58,7 @@ export interface StoragePodOptions {
   readonly repair: RepairOptions | undefined;
   /** Where backups go; undefined when none are made. */
   readonly backups?: Pick<PodBackupsOptions, 'repository' | 'keep' | 'everyMs'> | undefined;
-  /** Found an empty cluster even if there are backups of an earlier one. */
+  /** Found an empty cluster even if there are backups or set-aside stores of an earlier one. */
   readonly foundEmpty?: boolean;
   /** How long the node waits to hear from a peer before it becomes ready anyway. The default is 2 s. */
   readonly peerWaitMs?: number;
@@ -152,6 +152,7 @@ export class StoragePod {
         repair,
         backups,
         foundEmpty: options.foundEmpty,
+        quarantined: engine.quarantined,
         peerWaitMs,
         version,
         engine: engine.name,
@@ -172,6 +173,7 @@ export class StoragePod {
     } catch (error) {
       // Report corruption found here, or every later boot would fail in the same way.
       engine.onFatalError(error);
+      engine.close();
       throw error;
     }
     const tracer = processTracer();

@@ -1,10 +1,12 @@
 import { closeSync, fsyncSync, openSync } from 'node:fs';
 
-/**
- * Syncs a directory. A file that was created or renamed only survives a power cut once this has been done.
- */
+export function syncFile(path: string): void {
+  const file = openSync(path, 'r');
+  fsyncSync(file);
+  closeSync(file);
+}
+
+/** A file that was created or renamed only survives a power cut once its directory has been synced. */
 export function syncDirectory(path: string): void {
-  const directory = openSync(path, 'r');
-  fsyncSync(directory);
-  closeSync(directory);
+  syncFile(path);
 }

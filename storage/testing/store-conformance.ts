@@ -16,8 +16,8 @@ import { rowsAt } from '../src/core/transfer/positions.ts';
 export interface Engine {
   /** Creates an empty store. */
   readonly create: () => Store;
-  /** Corrupts a stored entry. Absent for an engine in which any damage makes the whole store unusable. */
-  readonly damage?: (store: Store, table: Table, at: Locator) => void;
+  /** Corrupts a stored entry. */
+  readonly damage: (store: Store, table: Table, at: Locator) => void;
   /** Closes the store and reopens its files; absent for an engine that keeps nothing across a restart. */
   readonly reopen?: (store: Store) => Store;
 }
@@ -275,8 +275,6 @@ export function conforms(engine: Engine): void {
       value.fill(0);
       expect(everything(store, table, 10)).toEqual(['1 key=value']);
     });
-
-    if (damage === undefined) return;
 
     it('a corrupt entry counts towards the entry limit of a scan, but not towards its byte limit', () => {
       const store = create();

@@ -15,6 +15,8 @@ const CAUSES: Readonly<Record<string, string>> = {
   EFBIG: 'the file is too large',
   ELOOP: 'too many levels of symbolic links',
   ENAMETOOLONG: 'the name is too long',
+  EIO: 'input/output error',
+  EMFILE: 'too many open files',
   EPIPE: 'its reader has closed the pipe',
 };
 

@@ -58,6 +58,8 @@ export function drawUnwatchedPlan(seed: number): Plan {
   const slowDisks = disks.chance(0.25) && { syncMs: disks.pick([2, 5, 10]) };
   const reads = new Draw(seed ^ 0xc01d).chance(0.2) && { coldReadMs: 4 };
   const runs = new Draw(seed ^ 0x10c5).chance(0.4) && { mergesNames: true };
+  const scans = new Draw(seed ^ 0x5709);
+  const stops = scans.chance(0.25) && { deletesPerScan: scans.pick([1, 3]) };
   const crashes = slowDisks ? crashesInSync(disks, shape, workload.busyMs) : [];
   const resizes = resizing ? drawResizes(resizing, shape, workload.busyMs) : [];
   const removals = drawRemovals(new Draw(seed ^ 0x4e30fe), shape, workload.busyMs);
@@ -85,7 +87,7 @@ export function drawUnwatchedPlan(seed: number): Plan {
   const admission = new Draw(seed ^ 0xad317).chance(0.2) && { smallBytesMax: 150 };
   return {
     seed,
-    shape: { ...shape, ...admission, ...slowDisks, ...reads, ...runs, ...atomic?.shape },
+    shape: { ...shape, ...admission, ...slowDisks, ...reads, ...runs, ...stops, ...atomic?.shape },
     network,
     steps,
     busyMs: workload.busyMs,

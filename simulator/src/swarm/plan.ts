@@ -97,6 +97,8 @@ export interface Shape {
   readonly hasFullLeaf?: boolean;
   /** Whether the stores merge runs of names, as only larger ones would. */
   readonly mergesNames?: boolean;
+  /** See `WorldOptions`. */
+  readonly deletesPerScan?: number;
   /** How far a wall clock may be from the true time, in milliseconds. */
   readonly wallSkewMs: number;
   /** The largest drift of a pod's clocks: 0.0002 is 200 ppm. */

@@ -21,7 +21,7 @@ import { DIGEST_KEY } from '../../testing/one-key.ts';
 import { topologyOf } from '../../testing/ring.ts';
 import { decodeRow, encodeRow, stateFields } from '../core/store/row.ts';
 import { works } from '../../testing/durable/programs.ts';
-import { corruptMarkerPathOf } from '../engines/durable/quarantine.ts';
+import { corruptMarkerPathOf } from '../engines/durable/damage.ts';
 import { SQLITE } from '../sqlite/definition.ts';
 import { SqliteStore } from '../sqlite/sqlite-store.ts';
 import { STORE_FILE } from '../sqlite/store-file.ts';

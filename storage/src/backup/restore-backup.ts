@@ -1,8 +1,9 @@
 import { randomBytes } from 'node:crypto';
-import { existsSync, renameSync, rmSync } from 'node:fs';
+import { renameSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
 import type { SipKey } from '@circlet/shared/hash/siphash.ts';
 import { epochBeyond, FIRST_EPOCH_MAX, restoredDiskId } from '@circlet/shared/ring/founding.ts';
+import { exists } from '../exists.ts';
 import { putPiece } from '../core/backup/pieces.ts';
 import {
   BEFORE_ALL_ROUNDS,
@@ -18,7 +19,7 @@ import { claimDataDirectory, engineFor, hasStore } from '../engines/data-directo
 import { ballastPathOf } from '../engines/durable/ballast.ts';
 import type { DurableEngine, StoreFiles } from '../engines/durable/durable-engine.ts';
 import { MetaMirror, mirrorPathOf } from '../engines/durable/meta-mirror.ts';
-import { corruptMarkerPathOf } from '../engines/durable/quarantine.ts';
+import { corruptMarkerPathOf } from '../engines/durable/damage.ts';
 import { lockPathOf } from '../engines/durable/store-access.ts';
 import { StoreLock } from '../engines/durable/store-lock.ts';
 import { syncDirectory } from '../sync-directory.ts';
@@ -72,7 +73,7 @@ async function restoreLocked(engine: DurableEngine, options: RestoreOptions): Pr
   const path = join(dataDir, engine.files.name);
   const found = hasStore(dataDir)
     ? path
-    : engine.files.logs.map((logOf) => logOf(path)).find((each) => existsSync(each));
+    : engine.files.logs.map((logOf) => logOf(path)).find((each) => exists(each));
   if (found !== undefined)
     throw new BackupUnusable(`a store already exists (${found}): restore to an empty data directory`);
   const unfinished = `${path}.restoring`;
@@ -88,7 +89,7 @@ async function restoreLocked(engine: DurableEngine, options: RestoreOptions): Pr
     keys = store.count('rows');
     store.close();
     // If the WAL remains after closing, there was no space to checkpoint it.
-    if (engine.files.logs.some((logOf) => existsSync(logOf(unfinished)))) throw noSpaceError(options);
+    if (engine.files.logs.some((logOf) => exists(logOf(unfinished)))) throw noSpaceError(options);
   } catch (error) {
     remove();
     throw engine.isDiskFull(error, unfinished) ? noSpaceError(options) : error;

@@ -1,6 +1,7 @@
-import { existsSync, readdirSync, readFileSync, renameSync, rmSync, statSync, writeFileSync } from 'node:fs';
+import { readdirSync, readFileSync, renameSync, rmSync, statSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { makeDirectory } from '@circlet/shared/adapters/file-errors.ts';
+import { exists } from '../exists.ts';
 import { ROCKSDB } from '../rocksdb/definition.ts';
 import { SQLITE } from '../sqlite/definition.ts';
 import { PLACEHOLDER } from '../sqlite/placeholder.ts';
@@ -19,7 +20,7 @@ const STORE_NAME = /^store\.[a-z\d]+$/;
  * rather than let a node start beside a store that it would not read.
  */
 export function engineFor(dataDir: string, name = DEFAULT_ENGINE.name): DurableEngine {
-  const [other] = ENGINES.filter((each) => each !== SQLITE && existsSync(join(dataDir, each.files.name)));
+  const [other] = ENGINES.filter((each) => each !== SQLITE && hasFilesOf(each, dataDir));
   const sqliteBytes = sizeOf(placeholderPathIn(dataDir));
   if (other !== undefined) {
     // A smaller file is a placeholder, even if it is damaged.
@@ -35,8 +36,8 @@ export function engineFor(dataDir: string, name = DEFAULT_ENGINE.name): DurableE
 
 /** Returns whether the data directory has a store of any engine. */
 export function hasStore(dataDir: string): boolean {
-  const { files } = engineFor(dataDir);
-  return existsSync(join(dataDir, files.name)) && (files !== SQLITE.files || !hasPlaceholder(dataDir));
+  const engine = engineFor(dataDir);
+  return hasFilesOf(engine, dataDir) && (engine !== SQLITE || !hasPlaceholder(dataDir));
 }
 
 /** Writes or removes the placeholder. Call it with the result of {@link engineFor}, before that creates its store. */
@@ -70,5 +71,9 @@ function hasPlaceholder(dataDir: string): boolean {
 
 const placeholderPathIn = (dataDir: string) => join(dataDir, SQLITE.files.name);
 
-/** Leaves it to the engine to report a directory that cannot be read. */
-const sizeOf = (path: string) => (existsSync(path) ? statSync(path).size : undefined);
+const sizeOf = (path: string) => statSync(path, { throwIfNoEntry: false })?.size;
+
+function hasFilesOf({ files }: DurableEngine, dataDir: string): boolean {
+  const path = join(dataDir, files.name);
+  return exists(path) || (files.replaced !== undefined && exists(files.replaced(path)));
+}

@@ -15,6 +15,8 @@ export interface Engine {
   readonly prefetch?: Prefetch;
   /** The disk operations so far, if the engine has a disk. */
   readonly disk?: Pick<Volume, 'reads' | 'isStalled'> & { readonly checkpointWrites: number };
+  /** The paths of the stores that have been set aside in the data directory. */
+  readonly quarantined?: readonly string[];
   /** Whether the open transaction has written anything. */
   readonly isWriting: boolean;
   /** Whether commits sync in the background, because that takes long. */
@@ -36,7 +38,7 @@ export interface Engine {
   isDiskFull?(error: unknown): boolean;
   /**
    * Reports the error with which the pod is exiting. If it shows that the store is corrupt, the next start
-   * gets an empty one.
+   * rescues it, or gets an empty one.
    */
   onFatalError(error: unknown): void;
   /** Starts background maintenance, which runs between commit groups until `close`. */

@@ -3,10 +3,7 @@ export class StoreUnusable extends Error {
   override name = 'StoreUnusable';
 }
 
-/**
- * The store is corrupt and none of its content can be trusted. The node should start again with an empty
- * store.
- */
+/** The store is corrupt, and the node cannot go on with it. The next start rescues it, or sets it aside. */
 export class StoreDamaged extends StoreUnusable {
   override name = 'StoreDamaged';
 }

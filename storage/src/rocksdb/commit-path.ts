@@ -1,5 +1,6 @@
-import { existsSync, readdirSync, rmSync, statSync } from 'node:fs';
+import { readdirSync, readFileSync, rmSync, statSync, writeFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';
+import { exists } from '../exists.ts';
 import { MIRRORED_RECORDS, type UnsyncedCommit } from '../core/store/store.ts';
 import { probeFindsNoSpace } from '../engines/durable/disk-space.ts';
 import { MetaMirror, mirrorPathOf } from '../engines/durable/meta-mirror.ts';
@@ -9,7 +10,7 @@ import { syncDirectory } from '../sync-directory.ts';
 import { type CommitRecord, readCommitRecord, writeCommitRecord } from './commit-record.ts';
 import { Database } from './database.ts';
 import { DiskFull, toStoreError } from './errors.ts';
-import { bytesOfNumber } from './keys.ts';
+import { bytesOfNumber, taggedKey } from './keys.ts';
 import { prepareLogFiles } from './log-files.ts';
 import { Watermark } from './watermark.ts';
 
@@ -42,7 +43,7 @@ export class CommitPath {
   constructor(path: string, cacheKiB: number) {
     this.path = path;
     this.cacheKiB = cacheKiB;
-    if (!existsSync(path)) rmSync(mirrorPathOf(path), { force: true });
+    if (!exists(path)) rmSync(mirrorPathOf(path), { force: true });
     this.watermark = new Watermark(path);
     this.mirror = new MetaMirror(mirrorPathOf(path));
     const mirrored = this.mirror.all[MIRRORED_COMMIT];
@@ -50,7 +51,7 @@ export class CommitPath {
       this.watermark.read(),
       mirrored === undefined ? 0 : Buffer.from(mirrored, 'base64').readDoubleBE(),
     );
-    const names = existsSync(path) ? readdirSync(path) : [];
+    const names = exists(path) ? readdirSync(path) : [];
     const isNew = acknowledged === 0 && !names.some((name) => holdsData(join(path, name)));
     // RocksDB cannot go on from a creation that was interrupted.
     if (isNew) for (const name of names.filter((each) => FIRST_FILES.test(each))) rmSync(join(path, name));
@@ -80,10 +81,16 @@ export class CommitPath {
     if (probeFindsNoSpace(this.path)) return false;
     // The library cannot close a database that it cannot flush.
     if (hasGivenUp) throw new StoreUnusable('the disk has room again, and RocksDB needs a restart to use it');
+    const current = readFileSync(join(this.path, 'CURRENT'));
     this.database.close();
     try {
       this.database = new Database(this.path, this.cacheKiB, true);
     } catch (error) {
+      // If RocksDB cannot look at CURRENT, it begins a new store. It notices the WAL only after it has replaced that file.
+      if (String(error).includes('While creating a new Db')) {
+        writeFileSync(join(this.path, 'CURRENT'), current, { flush: true });
+        throw new StoreUnusable(`RocksDB could not look at ${join(this.path, 'CURRENT')}`, { cause: error });
+      }
       if (!(error instanceof DiskFull)) throw error;
       this.database = new Database(this.path, this.cacheKiB, false);
     }
@@ -125,6 +132,12 @@ export class CommitPath {
     if (!this.database.isWriting) return;
     this.commitToWal();
     this.sync();
+  }
+
+  /** Gives the open transaction a number above this one. It cannot be rolled back afterwards. */
+  skipPast(number: number): void {
+    this.database.delete(taggedKey('commits', bytesOfNumber(this.committed.number)));
+    this.lastSynced = this.committed.number = Math.max(number, this.committed.number);
   }
 
   /** Commits, and leaves the sync to the caller if only rows and hints were written. */

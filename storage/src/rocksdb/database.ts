@@ -59,7 +59,7 @@ export class Database {
         infoLogLevel: 5,
       });
     } catch (error) {
-      throw toOpenError(error);
+      throw toOpenError(path, error);
     }
   }
 
@@ -162,6 +162,11 @@ export class Database {
     return this.property('cur-size-all-mem-tables');
   }
 
+  /** The memory that the indexes and filters of the open table files take. */
+  get indexBytes(): number {
+    return this.property('estimate-table-readers-mem');
+  }
+
   liveFiles(): LiveFiles {
     const lines = this.database.getDBProperty('rocksdb.sstables')?.matchAll(/^ (\d+):(\d+)\[/gm) ?? [];
     const tables = new Map([...lines].map(([, number, bytes]) => [Number(number), Number(bytes)]));
@@ -187,6 +192,11 @@ export class Database {
     this.transaction ??= new Transaction(this.database.store, { disableSnapshot: true });
     return this.transaction;
   }
+}
+
+/** All databases of a process share one cache. */
+export function resizeCache(cacheKiB: number): void {
+  RocksDatabase.config({ blockCacheSize: 1024 * cacheKiB });
 }
 
 function borrowed(result: (Buffer & { end?: number }) | number | undefined): Borrowed | undefined {

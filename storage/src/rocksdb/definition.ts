@@ -20,7 +20,8 @@ export const ROCKSDB: DurableEngine = {
     });
     const { rocksEngine } = await import('./rocks-engine.ts');
     const { RocksStore } = await import('./rocks-store.ts');
-    return { forNode: rocksEngine, openStore: (options) => new RocksStore(options) };
+    const { salvage } = await import('./salvage.ts');
+    return { forNode: rocksEngine, rescue: salvage, openStore: (options) => new RocksStore(options) };
   },
 };
 

@@ -21,18 +21,23 @@ export function toStoreError(error: unknown): Error {
   const text = messageOf(error);
   if (isOutOfSpace(error) || /No space left on device|quota exceeded/.test(text))
     return new DiskFull(`the disk or its quota is full: ${text}`, { cause: error });
-  return new (text.includes('Corruption:') ? StoreDamaged : StoreUnusable)(`RocksDB says "${text}"`, {
-    cause: error,
-  });
+  // RocksDB also reports a file that it could not open as "Corruption: ... IO error: ...". Only a lost one is damage.
+  const isDamage = text.includes('IO error')
+    ? text.includes('.sst: No such file')
+    : text.includes('Corruption:');
+  return new (isDamage ? StoreDamaged : StoreUnusable)(`RocksDB says "${text}"`, { cause: error });
 }
 
 /**
- * While the store opens, its lock is held, so a file that RocksDB misses is lost. The library also parses an OPTIONS
- * file, which has no checksum. The watermark has already shown that no later release wrote it.
+ * The library parses an OPTIONS file, which has no checksum. The watermark has already shown that no later release wrote
+ * it. "NotFound" proves nothing, because RocksDB says that after EACCES too.
  */
-export function toOpenError(error: unknown): Error {
+export function toOpenError(path: string, error: unknown): Error {
   const text = messageOf(error);
-  return /No such file or directory|NotFound:|does not exist|column family options(?!.*IO error)/.test(text)
+  // The library says this after any I/O error of a read-only open.
+  if (text === 'Database does not exist')
+    return new StoreUnusable(`RocksDB could not open or read one of the files in ${path}`, { cause: error });
+  return /column family options(?!.*(?:IO error|NotFound))/.test(text)
     ? new StoreDamaged(`RocksDB says "${text}"`, { cause: error })
     : toStoreError(error);
 }

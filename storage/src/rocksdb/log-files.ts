@@ -1,4 +1,12 @@
-import { closeSync, fdatasyncSync, ftruncateSync, openSync, readdirSync, readSync } from 'node:fs';
+import {
+  closeSync,
+  fdatasyncSync,
+  ftruncateSync,
+  openSync,
+  readdirSync,
+  readFileSync,
+  readSync,
+} from 'node:fs';
 import { join } from 'node:path';
 import crc32c from 'crc-32/crc32c.js';
 import { StoreDamaged } from '../engines/errors.ts';
@@ -13,7 +21,12 @@ const TYPE_MAX = 4;
  * and loops for ever on a record of the wrong type. Whether an acknowledged commit is lost is checked after opening.
  */
 export function prepareLogFiles(storePath: string): void {
-  for (const name of readdirSync(storePath).filter((each) => /^(?:\d+\.log|MANIFEST-\d+)$/.test(each))) {
+  const names = readdirSync(storePath);
+  const manifest = names.includes('CURRENT') ? readFileSync(join(storePath, 'CURRENT'), 'latin1').trim() : '';
+  if (!names.includes(manifest)) throw new StoreDamaged(`${storePath} has no manifest`);
+  if (!names.some((name) => /^OPTIONS-\d+$/.test(name)))
+    throw new StoreDamaged(`${storePath} has no options`);
+  for (const name of names.filter((each) => /^(?:\d+\.log|MANIFEST-\d+)$/.test(each))) {
     const path = join(storePath, name);
     const file = openSync(path, 'r+');
     try {

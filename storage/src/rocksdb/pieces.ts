@@ -1,6 +1,5 @@
 import { assert } from '@circlet/shared/assert.ts';
 import type { Locator } from '../core/store/store.ts';
-import { StoreDamaged } from '../engines/errors.ts';
 import type { Borrowed, Database } from './database.ts';
 import { type PiecedTable, pieceKey } from './keys.ts';
 
@@ -10,7 +9,7 @@ import { type PiecedTable, pieceKey } from './keys.ts';
  * The library moves every value of 2 KiB or more into a blob file, and has no option against that. Such a file spans the
  * whole ring, and goes only when its last value has gone. Deleted values would stay on the disk, and free no space.
  */
-const PIECE_BYTES = 2_040;
+export const PIECE_BYTES = 2_040;
 const KEY_LENGTH_AT = 4;
 const KEY_AT = 6;
 
@@ -33,13 +32,18 @@ export function furtherKeys(table: PiecedTable, at: Locator, length: number): Bu
   return Array.from({ length: piecesOf(at, length) - 1 }, (_, i) => pieceKey(table, at, i + 1));
 }
 
-/** Returns the value that begins with this piece. */
-export function joinPieces(database: Database, table: PiecedTable, at: Locator, first: Borrowed): Uint8Array {
+/** Returns the value that begins with this piece, or undefined if it lacks a piece, as a corrupt entry does. */
+export function joinPieces(
+  database: Database,
+  table: PiecedTable,
+  at: Locator,
+  first: Borrowed,
+): Uint8Array | undefined {
   const value = new Uint8Array(lengthOf(first.bytes));
   first.bytes.copy(value, 0, KEY_AT + at.key.length, first.end);
   if (piecesOf(at, value.length) === 1) return value;
   for (const [i, piece] of database.getMany(furtherKeys(table, at, value.length)).entries()) {
-    if (piece === undefined) throw new StoreDamaged(`an entry of ${table} lacks a piece`);
+    if (piece === undefined) return undefined;
     value.set(piece, offsetOf(at, i + 1));
   }
   return value;

@@ -13,12 +13,12 @@ import { crc32 } from 'node:zlib';
 import { must } from '@circlet/shared/assert.ts';
 import { temporaryFolder } from '@circlet/shared/testing/temporary-folder.ts';
 import { afterEach, beforeEach, expect, it, vi } from 'vitest';
+import { ROCKS } from '../../testing/durable/engines.ts';
 import { at, bytes, got, inTransaction, put } from '../../testing/store-conformance.ts';
 import type { Engine } from '../engines/engine.ts';
 import { StoreMissing } from '../engines/errors.ts';
 import { HostSlices } from '../engines/host-slices.ts';
 import { Database } from './database.ts';
-import { rocksEngine } from './rocks-engine.ts';
 import type { RocksStore } from './rocks-store.ts';
 import { RocksRowLoader } from './row-loader.ts';
 
@@ -30,7 +30,7 @@ let store: RocksStore;
 let events: string[];
 
 function start(): void {
-  engine = rocksEngine({ dataDir, cacheKiB: 1024 })(({ event }) => events.push(event));
+  engine = ROCKS.start(dataDir, events);
   store = engine.store as RocksStore;
   const slices = new HostSlices((name) => slices.grant(name, { rows: 1, bytes: 1 }));
   engine.startMaintenance(slices, (error) => events.push(String(error)));
@@ -85,14 +85,6 @@ it.each([100, 100_000])(
     expect(events).toEqual([]);
   },
 );
-
-it('many deletes start a purge, so that scans need not pass over them', async () => {
-  const places = Array.from({ length: 10_000 }, (_, i) => at(i));
-  inTransaction(store, () => places.forEach((place) => store.put('hints', place, bytes('delivered'))));
-  await compact();
-  inTransaction(store, () => places.forEach((place) => store.delete('hints', place)));
-  await eventually(() => expect(isOnDisk('delivered')).toBe(false));
-});
 
 it('a store whose manifest has lost a flush is set aside, although its WAL has the last commit', async () => {
   put(store, 'rows', at(1), 'in the first table');

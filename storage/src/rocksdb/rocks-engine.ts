@@ -5,13 +5,15 @@ import { isListRequest } from '@circlet/shared/protocol/coordinator-node/listing
 import type { UnsyncedCommit } from '../core/store/store.ts';
 import { DiskGuard } from '../engines/durable/disk-guard.ts';
 import type { EngineOptions } from '../engines/durable/durable-engine.ts';
-import { markIfCorrupt, openOrQuarantine } from '../engines/durable/quarantine.ts';
+import { markDamage } from '../engines/durable/damage.ts';
+import { quarantinedIn } from '../engines/durable/quarantine.ts';
 import { Reserve } from '../engines/durable/reserve.ts';
 import { RowPrefetch } from '../engines/durable/row-prefetch.ts';
 import { pagesRead } from '../engines/durable/slow-reads.ts';
 import type { Engine, OpenEngine } from '../engines/engine.ts';
 import { StoreMissing } from '../engines/errors.ts';
 import type { HostSlices } from '../engines/host-slices.ts';
+import { resizeCache } from './database.ts';
 import { DiskFull, isCorruption, isFatal } from './errors.ts';
 import { Purger } from './purger.ts';
 import { RocksStore } from './rocks-store.ts';
@@ -19,11 +21,11 @@ import { RocksRowLoader } from './row-loader.ts';
 import { StoreDirectory } from './store-directory.ts';
 import { ROCKSDB_FILES } from './store-files.ts';
 
-const QUARANTINE_RULES = { files: ROCKSDB_FILES, isCorruption };
 /** A cloud's volume counts this much of a sequential write as one operation. */
 const BLOCKS_PER_WRITE = 512;
 /** Far less than it takes to fill a memtable. */
 const STALL_CHECK_MS = 10;
+const SAVE_STOPS_SECONDS = 10;
 
 /** Returns the engine that keeps a RocksDB directory in `dataDir`. */
 export function rocksEngine(options: EngineOptions): OpenEngine {
@@ -35,21 +37,20 @@ class RocksEngine implements Engine {
   readonly store: RocksStore;
   readonly prefetch: Prefetch;
   readonly disk: NonNullable<Engine['disk']>;
+  readonly quarantined: readonly string[];
+  private readonly cacheBeside: EngineOptions['cacheBeside'];
   private readonly path: string;
   private readonly files: StoreDirectory;
   private readonly reserve: Reserve;
   private readonly guard: DiskGuard;
   private stall = { isStalled: false, checkedMs: Number.NEGATIVE_INFINITY };
 
-  constructor({ dataDir, cacheKiB }: EngineOptions, log: (entry: LogEvent) => void) {
+  constructor({ dataDir, cacheKiB, cacheBeside }: EngineOptions, log: (entry: LogEvent) => void) {
     const path = join(dataDir, ROCKSDB_FILES.name);
     this.path = path;
-    const store = openOrQuarantine(
-      QUARANTINE_RULES,
-      path,
-      () => new RocksStore({ path, cacheKiB }),
-      (to, reason) => log({ level: 'alarm', event: 'store_set_aside', fields: { to, reason } }),
-    );
+    this.cacheBeside = cacheBeside;
+    const store = new RocksStore({ path, cacheKiB });
+    this.quarantined = quarantinedIn(dataDir);
     this.store = store;
     this.files = new StoreDirectory(store, path);
     store.reserve = this.reserve = new Reserve(store, this.files, path);
@@ -112,12 +113,18 @@ class RocksEngine implements Engine {
   onFatalError(error: unknown): void {
     this.guard.isStopped = true;
     // The marker would condemn whichever store has this one's path.
-    if (this.files.findMissing() === undefined) markIfCorrupt(QUARANTINE_RULES, this.path, error);
+    if (this.files.findMissing() === undefined && isCorruption(error)) markDamage(this.path, error);
   }
 
   startMaintenance(slices: HostSlices, fatal: (error: unknown) => void): void {
-    const purger = new Purger(this.store, this.reserve, this.guard);
-    this.guard.start(fatal, () => void purger.runIfDue(slices).catch(fatal));
+    const purger = new Purger(this.store, this.files, this.reserve, this.guard);
+    let seconds = 0;
+    this.guard.start(fatal, () => {
+      purger.runIfDue(slices).catch(fatal);
+      this.fitCache();
+      seconds++;
+      if (seconds % SAVE_STOPS_SECONDS === 0 && !this.isStoreMissing) this.store.stopsFile.save();
+    });
   }
 
   close(): void {
@@ -126,12 +133,18 @@ class RocksEngine implements Engine {
     try {
       this.store.close(isMissing);
     } catch (error) {
-      if (!isMissing) markIfCorrupt(QUARANTINE_RULES, this.path, error);
+      if (!isMissing && isCorruption(error)) markDamage(this.path, error);
       throw error;
     } finally {
       this.files.close();
       this.reserve.close();
     }
+  }
+
+  /** The indexes and filters of all table files are in memory, outside the cache, which therefore gives way to them. */
+  private fitCache(): void {
+    if (this.cacheBeside !== undefined && !this.guard.isStopped)
+      resizeCache(this.cacheBeside(this.store.database.indexBytes / 1024));
   }
 
   /** Whether further writes could make the thread wait for a flush or a compaction. A read-only store refuses them itself. */

@@ -18,6 +18,8 @@ function open(path = join(directory, `${paths.size}.rocksdb`)): RocksStore {
 describe('the RocksDB store', () => {
   conforms({
     create: () => open(),
+    damage: (store, table, where) =>
+      inTransaction(store, () => (store as RocksStore).putCorrupt(table, where)),
     reopen: (store) => {
       store.close();
       return open(paths.get(store));

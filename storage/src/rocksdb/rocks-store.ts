@@ -1,6 +1,7 @@
 import { randomBytes } from 'node:crypto';
 import {
   ABSENT,
+  CORRUPT,
   type Entry,
   justBefore,
   type Locator,
@@ -31,11 +32,14 @@ import {
   taggedKey,
   untagged,
 } from './keys.ts';
-import { firstPieceOf, joinPieces, keyOf, lengthOf, writeFurtherPieces } from './pieces.ts';
+import { firstPieceOf, joinPieces, keyOf, lengthOf, PIECE_BYTES, writeFurtherPieces } from './pieces.ts';
+import { StopsFile } from './stops-file.ts';
 import { ROCKSDB_FILES } from './store-files.ts';
 
 /** About what RocksDB and the key index add to an entry, besides a second copy of its key. */
 const ENTRY_BYTES = 50;
+/** Stepping over a deleted entry costs as much as reading this much more. */
+const DELETED_BYTES = 100;
 const EMPTY = new Uint8Array(0);
 
 /** What is known of an entry. `length` is undefined if it is absent. */
@@ -48,8 +52,8 @@ interface KnownEntry {
 }
 
 /**
- * A store in one RocksDB directory, synced at each commit. RocksDB checksums every block, so no single entry is ever
- * reported as corrupt: any damage throws {@link StoreDamaged}.
+ * A store in one RocksDB directory, synced at each commit. RocksDB checksums every block, so a read that meets
+ * damage throws {@link StoreDamaged}. An entry is corrupt only if `salvage.ts` could not read it.
  */
 export class RocksStore implements Store {
   readonly disk: string;
@@ -64,6 +68,7 @@ export class RocksStore implements Store {
   /** How often a purge has been started anew since opening. */
   purgeRequests = 0;
   readonly commits: CommitPath;
+  readonly stopsFile: StopsFile;
   readonly slowReads = new SlowReads();
   private readonly lock: StoreLock;
   /** The last entry read, until the next write. A write looks up what it replaces right after its caller did. */
@@ -74,6 +79,7 @@ export class RocksStore implements Store {
     this.lock = new StoreLock(ROCKSDB_FILES, path);
     let commits: CommitPath | undefined;
     try {
+      this.stopsFile = new StopsFile(path);
       this.commits = commits = new CommitPath(path, cacheKiB);
       const stored = this.readMeta('disk');
       if (stored === undefined && commits.record.number > 0)
@@ -104,8 +110,15 @@ export class RocksStore implements Store {
   }
 
   get(table: Table, at: Locator): Lookup {
-    const { value } = this.read(table, at, Number.POSITIVE_INFINITY);
-    return value === undefined ? ABSENT : { kind: 'found', value };
+    const { length, value } = this.read(table, at, Number.POSITIVE_INFINITY);
+    if (length === undefined) return ABSENT;
+    return value === undefined ? CORRUPT : { kind: 'found', value };
+  }
+
+  /** Stores an entry without its second piece. Release 0.6.0 takes that for damage too, so the format stays. */
+  putCorrupt(table: Table, at: Locator): void {
+    this.put(table, at, new Uint8Array(PIECE_BYTES));
+    this.database.delete(pieceKey(table, at, 1));
   }
 
   sizeAbove(table: Table, at: Locator, bytesMax: number): number | undefined {
@@ -126,20 +139,28 @@ export class RocksStore implements Store {
     this.write(table, at, undefined);
     this.commits.record[table]--;
     this.commits.record.deletedEntries++;
-    if (table === 'rows') this.database.delete(taggedKey('names', at.key));
+    if (table !== 'rows') return;
+    this.database.delete(taggedKey('names', at.key));
+    this.stopsFile.stops.onDelete('keys', at, DELETED_BYTES + at.key.length);
   }
 
   scan(table: Table, after: Locator | undefined, limit: number, end = RING_END): readonly Entry[] {
-    return this.scanWithin(table, after, { entries: limit, bytes: Number.POSITIVE_INFINITY, end }).entries;
+    return this.scanPastStops(table, after, { entries: limit, bytes: Number.POSITIVE_INFINITY, end }).entries;
   }
 
-  scanWithin(
+  scanWithin(table: Table, after: Locator | undefined, limits: ScanLimits): ScanResult {
+    if (this.count(table) === 0) return { entries: [], isAll: true };
+    return this.stopsFile.stops.scanWithin(table, after, limits, (bounded) =>
+      this.scanPastStops(table, after, bounded),
+    );
+  }
+
+  private scanPastStops(
     table: Table,
     after: Locator | undefined,
     { entries: limit, bytes, end = RING_END }: ScanLimits,
   ): ScanResult {
     const entries: Entry[] = [];
-    if (this.count(table) === 0) return { entries, isAll: true };
     let size = 0;
     const range = { from: boundKey(table, after?.prefix ?? 0), end: boundKey(table, end) };
     const isAll = this.database.scan(range, (key, first) => {
@@ -148,7 +169,7 @@ export class RocksStore implements Store {
       if (prefix === after?.prefix && keyOf(first).compare(after.key) <= 0) return true;
       const entry = this.entryOf(table, prefix, { bytes: first, end: first.length });
       entries.push(entry);
-      size += entry.value.length;
+      if (entry.kind === 'found') size += entry.value.length;
       return entries.length < limit && size < bytes;
     });
     return { entries, isAll };
@@ -171,6 +192,10 @@ export class RocksStore implements Store {
         (key, prefix) => found.push({ prefix: prefix.readDoubleBE(), key: untagged(key) }) < limit,
       );
     return found;
+  }
+
+  stopInKeys(from: Uint8Array, end: Uint8Array, reverse: boolean): Uint8Array | undefined {
+    return this.stopsFile.stops.inKeys(from, end, reverse);
   }
 
   /** A name is committed with its row and has a checksum, so it cannot get lost unnoticed. */
@@ -208,7 +233,10 @@ export class RocksStore implements Store {
   }
 
   readMeta(name: string): Uint8Array | undefined {
-    return this.read('meta', metaAt(name), Number.POSITIVE_INFINITY).value;
+    const { length, value } = this.read('meta', metaAt(name), Number.POSITIVE_INFINITY);
+    if (length !== undefined && value === undefined)
+      throw new StoreDamaged(`the record "${name}" lacks a piece`);
+    return value;
   }
 
   readDerived(name: string): Uint8Array | undefined {
@@ -253,6 +281,7 @@ export class RocksStore implements Store {
   close(isAsItIs = false): void {
     try {
       this.commits.close(isAsItIs);
+      if (!isAsItIs) this.stopsFile.save();
     } catch (error) {
       // The commits are in the WAL, and the next start flushes them.
       if (!(error instanceof DiskFull)) throw error;
@@ -261,9 +290,10 @@ export class RocksStore implements Store {
     }
   }
 
-  private entryOf(table: Table, prefix: number, first: Borrowed): Extract<Entry, { kind: 'found' }> {
+  private entryOf(table: Table, prefix: number, first: Borrowed): Entry {
     const at = { prefix, key: new Uint8Array(keyOf(first.bytes)) };
-    return { kind: 'found', at, value: joinPieces(this.database, table, at, first) };
+    const value = joinPieces(this.database, table, at, first);
+    return value === undefined ? { kind: 'corrupt', at } : { kind: 'found', at, value };
   }
 
   /** Looks an entry up, and loads its value unless that exceeds `bytesMax`. */
@@ -294,7 +324,13 @@ export class RocksStore implements Store {
       length === undefined ? 0 : ENTRY_BYTES + 2 * at.key.length + length;
     const { record } = this.commits;
     record.bytes += sizeOf(value?.length) - sizeOf(old);
-    if (table !== 'meta') record.staleBytes += sizeOf(old);
+    if (table !== 'meta' && old !== undefined) {
+      record.staleBytes += sizeOf(old);
+      // A shorter value deletes pieces too.
+      const deletedBytes = value === undefined ? DELETED_BYTES + old : old - value.length;
+      if (value === undefined || deletedBytes >= PIECE_BYTES)
+        this.stopsFile.stops.onDelete(table, at, deletedBytes);
+    }
     this.bytesWritten += 3 * sizeOf(value?.length ?? 0);
     return old;
   }

@@ -79,8 +79,13 @@ export class StoreDirectory implements StoreSpace {
     return others.reduce((sum, name) => sum + 512 * blocksOf(name), tableBytes);
   }
 
+  /** The size of the table files, once the memtables have been flushed. */
+  get dataBytes(): number {
+    return this.listing.tableBytes + this.store.database.memtableBytes;
+  }
+
   growthBytes(): number {
-    const dataBytes = this.listing.tableBytes + this.store.database.memtableBytes;
+    const { dataBytes } = this;
     const peakBytes = dataBytes + Math.min(dataBytes, COMPACTION_BYTES_MAX) + WORKING_BYTES;
     return Math.max(0, peakBytes - this.ownBytes());
   }

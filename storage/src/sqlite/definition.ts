@@ -13,6 +13,12 @@ export const SQLITE: DurableEngine = {
     const { sqliteEngine } = await import('./sqlite-engine.ts');
     const { SqliteStore } = await import('./sqlite-store.ts');
     const { downgrade } = await import('./downgrade.ts');
-    return { forNode: sqliteEngine, openStore: (options) => new SqliteStore(options), downgrade };
+    const { confirmDamage } = await import('./integrity/confirm-damage.ts');
+    return {
+      forNode: sqliteEngine,
+      rescue: confirmDamage,
+      openStore: (options) => new SqliteStore(options),
+      downgrade,
+    };
   },
 };

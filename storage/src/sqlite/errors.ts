@@ -1,5 +1,4 @@
-import { accessSync, constants } from 'node:fs';
-import { dirname } from 'node:path';
+import { closeSync, openSync, readSync } from 'node:fs';
 import { StoreOutdated } from '../core/store/store.ts';
 import { isOutOfSpace, probeFindsNoSpace } from '../engines/durable/disk-space.ts';
 import { StoreDamaged, StoreUnusable } from '../engines/errors.ts';
@@ -26,6 +25,8 @@ const SQLITE_ERROR = 1;
 const SQLITE_BUSY = 5;
 const SQLITE_READONLY = 8;
 const SQLITE_FULL = 13;
+/** A byte of the file's header. SQLite only reads a file in which it is higher. */
+const WRITE_VERSION = { at: 18, max: 2 };
 
 /**
  * Returns whether SQLite, a checksum or the cluster has found the file itself to be bad, so that a restart
@@ -76,6 +77,10 @@ export function isFatalStoreError(error: unknown): boolean {
   );
 }
 
+export function isBusy(error: unknown): boolean {
+  return primaryCode(error) === SQLITE_BUSY;
+}
+
 export function isDiskFull(error: unknown): boolean {
   return primaryCode(error) === SQLITE_FULL;
 }
@@ -84,24 +89,26 @@ export function isDiskFull(error: unknown): boolean {
 export function toOpenError(path: string, error: unknown): unknown {
   const code = primaryCode(error);
   if (code === 0) return error;
-  const reason =
-    code === SQLITE_BUSY
-      ? 'another process has this store open; every storage node needs its own data directory'
-      : `SQLite says "${error instanceof Error ? error.message : String(error)}"`;
-  // The file has identified itself as a Circlet store, so a generic error, or READONLY on a writable path,
-  // means corruption.
+  const reason = isBusy(error)
+    ? 'another process has this store open; every storage node needs its own data directory'
+    : `SQLite says "${error instanceof Error ? error.message : String(error)}"`;
+  // The file has identified itself as a Circlet store, so a generic error means corruption. SQLite also says
+  // READONLY if it could open a file only for reading.
   const isCorrupt =
-    hasCorruptionCode(error) || code === SQLITE_ERROR || (code === SQLITE_READONLY && isWritable(path));
+    hasCorruptionCode(error) ||
+    code === SQLITE_ERROR ||
+    (code === SQLITE_READONLY && hasWrongWriteVersion(path));
   return new (isCorrupt ? StoreDamaged : StoreUnusable)(`${path}: ${reason}`, { cause: error });
 }
 
-function isWritable(path: string): boolean {
+function hasWrongWriteVersion(path: string): boolean {
+  const file = openSync(path, 'r');
   try {
-    // SQLite also creates files in the directory.
-    for (const needed of [path, dirname(path)]) accessSync(needed, constants.W_OK);
-    return true;
-  } catch {
-    return false;
+    const version = Buffer.alloc(1);
+    readSync(file, version, 0, 1, WRITE_VERSION.at);
+    return version.readUInt8() > WRITE_VERSION.max;
+  } finally {
+    closeSync(file);
   }
 }
 

@@ -6,7 +6,8 @@ import type { UnsyncedCommit } from '../core/store/store.ts';
 import { DiskGuard } from '../engines/durable/disk-guard.ts';
 import type { EngineOptions } from '../engines/durable/durable-engine.ts';
 import { OpenFiles } from '../engines/durable/open-files.ts';
-import { openOrQuarantine, markIfCorrupt } from '../engines/durable/quarantine.ts';
+import { markDamage } from '../engines/durable/damage.ts';
+import { quarantinedIn } from '../engines/durable/quarantine.ts';
 import { Reserve } from '../engines/durable/reserve.ts';
 import { RowPrefetch } from '../engines/durable/row-prefetch.ts';
 import { pagesRead } from '../engines/durable/slow-reads.ts';
@@ -18,7 +19,7 @@ import { walPathOf } from './integrity/wal-watermark.ts';
 import { PageFile } from './prefetch/page-file.ts';
 import { RowPages } from './prefetch/row-pages.ts';
 import { PAGE_BYTES, SqliteStore } from './sqlite-store.ts';
-import { SQLITE_FILES, STORE_FILE } from './store-file.ts';
+import { STORE_FILE } from './store-file.ts';
 import { spaceOf } from './store-space.ts';
 
 /** 4 MiB of rows. */
@@ -28,7 +29,6 @@ const UPKEEP_PER_SECOND = 256;
 /** How often pending changes of the key index are applied, if there are too few to start that by themselves. */
 const TIDY_EVERY_SECONDS = 3_600;
 const SYNCS_PER_CHECKPOINT = 4;
-const QUARANTINE_RULES = { files: SQLITE_FILES, isCorruption };
 
 /**
  * Returns the default engine: one SQLite file in `dataDir`. Opening it throws `StoreUnusable` if the file is
@@ -43,6 +43,7 @@ class SqliteEngine implements Engine {
   readonly store: SqliteStore;
   readonly prefetch: RowPrefetch;
   readonly disk = { reads: pagesRead, checkpointWrites: 0 };
+  readonly quarantined: readonly string[];
   private readonly pageFile: PageFile;
   private readonly reserve: Reserve;
   private readonly files: OpenFiles;
@@ -52,12 +53,8 @@ class SqliteEngine implements Engine {
   constructor({ dataDir, cacheKiB }: EngineOptions, log: (entry: LogEvent) => void) {
     const path = join(dataDir, STORE_FILE);
     this.path = path;
-    this.store = openOrQuarantine(
-      QUARANTINE_RULES,
-      path,
-      () => new SqliteStore({ path, cacheKiB }),
-      (to, reason) => log({ level: 'alarm', event: 'store_set_aside', fields: { to, reason } }),
-    );
+    this.store = new SqliteStore({ path, cacheKiB });
+    this.quarantined = quarantinedIn(dataDir);
     this.pageFile = new PageFile(path, PAGE_BYTES);
     this.files = new OpenFiles([path, walPathOf(path)]);
     const pages = new RowPages(this.pageFile, this.store.rootOfRows, (1024 * cacheKiB) / PAGE_BYTES);
@@ -114,7 +111,7 @@ class SqliteEngine implements Engine {
     // A step of maintenance would commit the transaction that has just failed.
     this.guard.isStopped = true;
     // The marker would condemn whichever store has this one's path.
-    if (this.files.findMissing() === undefined) markIfCorrupt(QUARANTINE_RULES, this.path, error);
+    if (this.files.findMissing() === undefined && isCorruption(error)) markDamage(this.path, error);
   }
 
   startMaintenance(slices: HostSlices, fatal: (error: unknown) => void): void {

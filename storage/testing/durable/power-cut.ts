@@ -33,13 +33,27 @@ export function traced(
   sync: SyncMode,
   layout: Layout = 'usual',
 ): readonly TracedCall[] {
+  return tracedProgram(directory, [
+    COMMITTER,
+    join(directory, 'data', store),
+    '0',
+    String(count),
+    '40',
+    sync,
+    layout,
+  ]);
+}
+
+/** Runs a script under strace, and returns its calls on the files below `directory`/data. */
+export function tracedProgram(directory: string, script: readonly string[]): readonly TracedCall[] {
   mkdirSync(directory, { recursive: true });
   const log = join(directory, 'trace');
   const data = join(directory, 'data');
-  const calls = 'trace=pwrite64,write,fsync,fdatasync,ftruncate,unlink,rename';
-  const strace = ['-f', '-qq', '-y', '-xx', '-s', '100000', '-e', calls, '-o', log];
-  const child = [process.execPath, COMMITTER, join(data, store), '0', String(count), '40', sync, layout];
-  const { status, stderr } = spawnSync('strace', [...strace, ...child], { encoding: 'utf8' });
+  const calls = 'trace=pwrite64,write,fsync,fdatasync,ftruncate,unlink,unlinkat,rename';
+  const strace = ['-f', '-qq', '-y', '-xx', '-s', '2000000', '-e', calls, '-o', log];
+  const { status, stderr } = spawnSync('strace', [...strace, process.execPath, ...script], {
+    encoding: 'utf8',
+  });
   if (status !== 0) throw new Error(`the traced process failed: ${stderr}`);
   const sizes = new Map<string, number>();
   const lines = joinSplitCalls(readFileSync(log, 'latin1').split('\n'));
@@ -61,7 +75,7 @@ export function joinSplitCalls(lines: readonly string[]): readonly string[] {
 }
 
 const FD = String.raw`\d+<([^>]*)>`;
-const BYTES = String.raw`"((?:\\x[0-9a-f]{2})*)"`;
+const BYTES = String.raw`"([^"]*)"`;
 const WRITE = new RegExp(String.raw`^\d+ +pwrite64\(${FD}, ${BYTES}, \d+, (\d+)\)`);
 const PRINT = new RegExp(String.raw`^\d+ +write\(1<[^>]*>, ${BYTES}`);
 const APPEND = new RegExp(String.raw`^\d+ +write\(${FD}, ${BYTES}, \d+\)`);
@@ -69,6 +83,7 @@ const RENAME = new RegExp(String.raw`^\d+ +rename\(${BYTES}, ${BYTES}\) += 0`);
 const SYNC = new RegExp(String.raw`^\d+ +f(?:data)?sync\(${FD}\) += 0`);
 const TRUNCATE = new RegExp(String.raw`^\d+ +ftruncate\(${FD}, (\d+)\)`);
 const UNLINK = new RegExp(String.raw`^\d+ +unlink\(${BYTES}\)`);
+const UNLINK_IN = new RegExp(String.raw`^\d+ +unlinkat\(${FD}, ${BYTES}, 0\)`);
 
 /** `sizes` has the bytes appended to each file so far. */
 function parse(line: string, directory: string, sizes: Map<string, number>): readonly TracedCall[] {
@@ -79,6 +94,7 @@ function parse(line: string, directory: string, sizes: Map<string, number>): rea
   const sync = SYNC.exec(line);
   const truncate = TRUNCATE.exec(line);
   const unlink = UNLINK.exec(line);
+  const unlinkIn = UNLINK_IN.exec(line);
   let call: FileCall | undefined;
   if (write !== null) {
     call = { kind: 'write', file: textOf(write[1]), offset: Number(write[3]), bytes: unhex(write[2]) };
@@ -98,6 +114,8 @@ function parse(line: string, directory: string, sizes: Map<string, number>): rea
     call = { kind: 'truncate', file: textOf(truncate[1]), size: Number(truncate[2]) };
   } else if (unlink !== null) {
     call = { kind: 'unlink', file: textOf(unlink[1]) };
+  } else if (unlinkIn !== null) {
+    call = { kind: 'unlink', file: join(textOf(unlinkIn[1]), textOf(unlinkIn[2])) };
   }
   return call?.file.startsWith(directory) === true
     ? [{ ...call, file: call.file.slice(directory.length) }]
@@ -113,13 +131,20 @@ function unhex(escaped: string | undefined): Buffer {
 }
 
 /** Returns the files as they might be found after a power cut that follows the first `cut` calls. */
-export function afterCut(calls: readonly TracedCall[], cut: number, prng: Prng): ReadonlyMap<string, Buffer> {
+export function afterCut(
+  calls: readonly TracedCall[],
+  cut: number,
+  prng: Prng,
+  before: ReadonlyMap<string, Buffer> = new Map(),
+): ReadonlyMap<string, Buffer> {
   const happened = calls.slice(0, cut);
   const lastSync = new Map<string, number>();
   happened.forEach((call, i) => {
     if (call.kind === 'sync') lastSync.set(call.file, i);
   });
-  const files = new Map<string, Image>();
+  const files = new Map<string, Image>(
+    [...before].map(([name, bytes]) => [name, { bytes: Buffer.from(bytes), size: bytes.length }]),
+  );
   happened.forEach((call, i) => {
     if (call.kind === 'ack' || call.kind === 'sync') return;
     if (call.kind === 'unlink') {
@@ -128,8 +153,11 @@ export function afterCut(calls: readonly TracedCall[], cut: number, prng: Prng):
     }
     const image = files.get(call.file) ?? { bytes: Buffer.alloc(0), size: 0 };
     if (call.kind === 'rename') {
-      files.delete(call.file);
-      files.set(call.to, image);
+      const moved = [...files].filter(([name]) => `${name}/`.startsWith(`${call.file}/`));
+      for (const [name, content] of moved) {
+        files.delete(name);
+        files.set(call.to + name.slice(call.file.length), content);
+      }
       return;
     }
     files.set(call.file, image);

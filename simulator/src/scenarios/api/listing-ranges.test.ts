@@ -2,6 +2,7 @@
 
 import { assert } from '@circlet/shared/assert.ts';
 import { runs } from '@circlet/shared/testing/cases.ts';
+import { ScanStops } from '@circlet/storage/core/store/scan-stops.ts';
 import * as fc from 'fast-check';
 import { expect, it } from 'vitest';
 import * as z from 'zod';
@@ -120,6 +121,14 @@ it('every listing equals a sorted model, with deleted and expired keys, a stale 
     });
   });
   await fc.assert(matchesModel, runs(150));
+  // Each node now ends its scans at other keys, as RocksDB does among deleted ones.
+  for (const [seed, node] of world.storage.entries()) {
+    const stops = new ScanStops(undefined, 2);
+    for (const name of fc.sample(text(1, 5), { seed, numRuns: 60 }))
+      stops.onDelete('keys', { prefix: 0, key: keyNamed(name) }, 1);
+    Object.assign(world.store(node), { stops });
+  }
+  await fc.assert(matchesModel, runs(75));
   world.crash('n2');
   await fc.assert(matchesModel, runs(75));
 });

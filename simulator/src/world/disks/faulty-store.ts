@@ -11,6 +11,7 @@ import {
   type Table,
   type UnsyncedCommit,
 } from '@circlet/storage/core/store/store.ts';
+import type { ScanStops } from '@circlet/storage/core/store/scan-stops.ts';
 import { assert } from '@circlet/shared/assert.ts';
 import { equalBytes, latin1 } from '@circlet/shared/codec/bytes.ts';
 import type { Filler } from './filler.ts';
@@ -62,6 +63,8 @@ export class FaultyStore implements Store {
   isTorn = false;
   /** Set while the node handles an event. Checks and tests read between events, for free and without the filler. */
   event: { readonly use: StoreUse; readonly filler: Filler | undefined } | undefined;
+  /** If set, scans end among deleted entries, as on RocksDB. */
+  stops: ScanStops | undefined;
   private readonly engine: Store;
   private readonly watch: StoreWatch | undefined;
   /** Entries that fail their checksum, even after the store is reopened. */
@@ -138,13 +141,24 @@ export class FaultyStore implements Store {
     this.writes.push({ table, at, value: undefined });
     this.event?.use.writes.push({ table, at });
     this.engine.delete(table, at);
+    this.stops?.onDelete(table, at, 1);
+    if (table === 'rows') this.stops?.onDelete('keys', at, 1);
   }
 
   scan(table: Table, after: Locator | undefined, limit: number, end = RING_END): readonly Entry[] {
-    return this.scanWithin(table, after, { entries: limit, bytes: Number.POSITIVE_INFINITY, end }).entries;
+    return this.scanPastStops(table, after, { entries: limit, bytes: Number.POSITIVE_INFINITY, end }).entries;
   }
 
   scanWithin(table: Table, after: Locator | undefined, limits: ScanLimits): ScanResult {
+    const scan = (bounded: ScanLimits) => this.scanPastStops(table, after, bounded);
+    return this.stops?.scanWithin(table, after, limits, scan) ?? scan(limits);
+  }
+
+  stopInKeys(from: Uint8Array, end: Uint8Array, reverse: boolean): Uint8Array | undefined {
+    return this.stops?.inKeys(from, end, reverse);
+  }
+
+  private scanPastStops(table: Table, after: Locator | undefined, limits: ScanLimits): ScanResult {
     const { entries, isAll } =
       this.fillerOf(table)?.scanWithin(this.engine, after, limits) ??
       this.engine.scanWithin(table, after, limits);

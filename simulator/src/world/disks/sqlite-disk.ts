@@ -15,7 +15,8 @@ import { decodeChain } from '@circlet/storage/sqlite/chain.ts';
 import { SQLITE } from '@circlet/storage/sqlite/definition.ts';
 import { type CommittedWal, FRAME_HEADER, WAL_HEADER } from '@circlet/storage/sqlite/integrity/wal.ts';
 import { committedWal } from './committed-wal.ts';
-import { openOrQuarantine, markIfCorrupt } from '@circlet/storage/engines/durable/quarantine.ts';
+import { markDamage, openDespiteDamage } from '@circlet/storage/engines/durable/damage.ts';
+import { confirmDamage } from '@circlet/storage/sqlite/integrity/confirm-damage.ts';
 import { SqliteStore } from '@circlet/storage/sqlite/sqlite-store.ts';
 import type { Disk } from '../disk.ts';
 import { rowRanges } from './row-ranges.ts';
@@ -77,17 +78,19 @@ export class SqliteDisk implements Disk {
     // A new store is checkpointed at once. Otherwise it could lose its disk id with the WAL, and would get
     // the same id again here, where a real one draws a new id.
     const path = this.path(FILE);
-    this.store = openOrQuarantine(
-      SQLITE,
+    this.store = openDespiteDamage(
+      { ...SQLITE, rescue: confirmDamage },
       path,
       () => this.openOrCreate(),
-      () => void this.quarantined++,
+      ({ event }) => {
+        if (event === 'store_set_aside') this.quarantined++;
+      },
     );
     return this.store;
   }
 
   recordFailure(error: unknown): void {
-    markIfCorrupt(SQLITE, this.path(FILE), error);
+    if (SQLITE.isCorruption(error)) markDamage(this.path(FILE), error);
   }
 
   /** Kills the process and rewrites the main file and the WAL with `change`. */

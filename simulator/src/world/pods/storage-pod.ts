@@ -9,6 +9,7 @@ import { isReplicaRequest } from '@circlet/shared/protocol/message.ts';
 import { positionOf, prefixOf } from '@circlet/shared/ring/position.ts';
 import { decodeTopology, type Topology } from '@circlet/shared/ring/topology.ts';
 import type { StorageEffect, StorageEvent, StorageTimer } from '@circlet/storage/core/effects.ts';
+import { ScanStops } from '@circlet/storage/core/store/scan-stops.ts';
 import { StorageNode } from '@circlet/storage/core/node.ts';
 import { Overtaking } from '@circlet/storage/core/replica/overtaking.ts';
 import type { Locator } from '@circlet/storage/core/store/store.ts';
@@ -76,6 +77,8 @@ export class StoragePod extends Pod {
       },
       previous,
     );
+    const { deletesPerScan } = this.env.options;
+    if (deletesPerScan !== undefined) store.stops = new ScanStops(previous?.stops?.saved, deletesPerScan);
     watch?.opened(id, store, previous?.isTorn ?? false);
     return store;
   }

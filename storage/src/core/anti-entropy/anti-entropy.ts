@@ -313,10 +313,10 @@ export class AntiEntropy {
   /** Adds the next rows to the trees, and returns them. */
   buildTrees(cycle: Cycle, size: SliceSize): ScanResult | undefined {
     if (this.state === undefined) return undefined;
-    const entries = this.state.trees.build(size.rows, size.bytes);
+    const found = this.state.trees.build(size.rows, size.bytes);
     if (this.areTreesBuilt)
       cycle.effects.push(log('info', 'trees_built', { rows: this.options.store.count('rows') }));
-    return { entries, isAll: this.areTreesBuilt };
+    return found;
   }
 
   /** Merges rows from another owner, and sends back those of which this node has more. */

@@ -163,6 +163,17 @@ export class MerkleExchange {
     this.left.reads -= rows;
   }
 
+  /** A scan that has ended among deleted entries has used up the slice without reading a row. */
+  private scan(
+    first: number,
+    end: number,
+    limits: { readonly entries: number; readonly bytes: number },
+  ): KeyRange {
+    const span = scanRange(this.store, first, end, limits);
+    if (span.positions.length === 0 && span.reached < end) this.left.reads = 0;
+    return span;
+  }
+
   private get rowsToRead(): number {
     return Math.max(1, Math.floor(Math.min(this.left.rows, this.left.reads)));
   }
@@ -413,7 +424,7 @@ export class MerkleExchange {
     const { range, children } = task;
     const [, end] = prefixesOf(range, this.ring.vnodes);
     const rows = Math.max(FANOUT, this.rowsToRead);
-    const span = scanRange(this.store, task.from, end, { entries: rows, bytes: rows * BYTES_PER_ROW });
+    const span = this.scan(task.from, end, { entries: rows, bytes: rows * BYTES_PER_ROW });
     for (const { prefix, hash, entries } of span.positions) {
       const child = rangeOf(prefix, range.level + 1, this.ring.vnodes).index % FANOUT;
       children[child] = xor(children[child] ?? EMPTY_HASH, hash);
@@ -461,7 +472,7 @@ export class MerkleExchange {
       return;
     }
     const entries = this.rowsToRead;
-    const span = scanRange(this.store, task.from, end, { entries, bytes: this.bytesFor(task) });
+    const span = this.scan(task.from, end, { entries, bytes: this.bytesFor(task) });
     for (const position of span.positions) this.charge(cycle, position.entries);
     const from = this.sendDiffering(cycle, task, span);
     if (from < end) {

@@ -99,7 +99,7 @@ describe('Merkle trees', () => {
     fill(rows.store, KEYS);
     const counted = new Set<number>();
     while (!rows.trees.isComplete) {
-      for (const { at } of rows.trees.build(7)) counted.add(at.prefix);
+      for (const { at } of rows.trees.build(7).entries) counted.add(at.prefix);
       for (let vnode = 0; vnode < VNODES; vnode++) {
         const keys = KEYS.filter((key) => vnodeOf(positionOf(key), VNODES) === vnode);
         const isAll = keys.every((key) => counted.has(locate(key).prefix));
@@ -115,7 +115,7 @@ describe('Merkle trees', () => {
     const reads = readsOf(store);
     const trees = new Trees(store, VNODES);
     let counted = 0;
-    while (!trees.isComplete) counted += trees.build(1_000).length;
+    while (!trees.isComplete) counted += trees.build(1_000).entries.length;
     expect(counted).toBe(KEYS.length);
     expect(reads.mostAtOnce).toBeLessThan(1_000_000);
     expect(firstWrongLeaf(store, trees, VNODES)).toBeUndefined();

@@ -8,6 +8,8 @@ import { VNODES_MAX } from '@circlet/shared/ring/position.ts';
 import type { SliceSize } from '../background/job.ts';
 import { decodeRow, type Row } from '../store/row.ts';
 import {
+  cursorAfter,
+  type ScanResult,
   type Entry,
   justBefore,
   type Locator,
@@ -125,19 +127,15 @@ export class Trees {
       const recount = this.recounts.get(leaf);
       // Another caller may have finished the leaf.
       if (recount !== undefined) {
-        const { entries, isAll } = this.store.scanWithin(
-          'rows',
-          recount.cursor ?? justBefore(leaf * this.leafWidth),
-          {
-            entries: size.rows - read.rows,
-            bytes: size.bytes - read.bytes,
-            end: (leaf + 1) * this.leafWidth,
-          },
-        );
-        read.rows += Math.max(1, entries.length);
-        read.bytes += valueBytes(entries);
-        this.advance(recount, entries);
-        if (!isAll) break;
+        const found = this.store.scanWithin('rows', recount.cursor ?? justBefore(leaf * this.leafWidth), {
+          entries: size.rows - read.rows,
+          bytes: size.bytes - read.bytes,
+          end: (leaf + 1) * this.leafWidth,
+        });
+        read.rows += Math.max(1, found.entries.length);
+        read.bytes += valueBytes(found.entries);
+        this.advance(recount, found);
+        if (!found.isAll) break;
         if (this.correct(leaf, recount.sum) && !recount.hasCorrupt) short++;
       }
       leaves.delete(leaf);
@@ -149,14 +147,12 @@ export class Trees {
     return this.recount(this.stale, size).read;
   }
 
-  private advance(recount: Recount, entries: readonly Entry[]): void {
-    for (const entry of entries) {
+  private advance(recount: Recount, found: ScanResult): void {
+    for (const entry of found.entries) {
       if (this.isCounted(entry.at)) recount.sum = xor(recount.sum, hashOf(entry));
       recount.hasCorrupt ||= entry.kind === 'corrupt';
     }
-    const last = entries.at(-1)?.at;
-    // Copy the key, which is a view into the scan's buffer.
-    if (last !== undefined) recount.cursor = { prefix: last.prefix, key: last.key.slice() };
+    recount.cursor = cursorAfter(found);
   }
 
   /** Ends a leaf's recount, and returns whether its hash was wrong. */
@@ -170,18 +166,13 @@ export class Trees {
   }
 
   /** Adds the next rows to the trees, and returns them. */
-  build(limit: number, bytes = BUILD_BYTES): readonly Entry[] {
-    if (this.isComplete) return [];
-    const { entries, isAll } = this.store.scanWithin('rows', this.built, {
-      entries: limit,
-      bytes,
-    });
-    for (const entry of entries) this.toggle(entry.at, hashOf(entry));
-    const last = entries.at(-1)?.at;
-    // Copy the key, which is a view into the scan's buffer.
-    if (!isAll && last !== undefined) this.built = { prefix: last.prefix, key: last.key.slice() };
-    else this.isComplete = true;
-    return entries;
+  build(limit: number, bytes = BUILD_BYTES): ScanResult {
+    if (this.isComplete) return { entries: [], isAll: true };
+    const found = this.store.scanWithin('rows', this.built, { entries: limit, bytes });
+    for (const entry of found.entries) this.toggle(entry.at, hashOf(entry));
+    if (found.isAll) this.isComplete = true;
+    else this.built = cursorAfter(found);
+    return found;
   }
 
   /** Saves the trees. Call it in the last transaction before a clean stop. */

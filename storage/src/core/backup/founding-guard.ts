@@ -8,7 +8,9 @@ export interface FoundingGuard {
   readonly store: Store;
   /** Undefined if the node makes no backups. */
   readonly backups?: Backups | undefined;
-  /** Found an empty cluster even if there are backups of an earlier one. */
+  /** The paths of the stores that this node has set aside. */
+  readonly quarantined?: readonly string[] | undefined;
+  /** Found an empty cluster even if there are backups or set-aside stores of an earlier one. */
   readonly foundEmpty?: boolean | undefined;
 }
 
@@ -17,7 +19,7 @@ export interface FoundingGuard {
  * must not hide that by serving none or only some of the keys (rule 12).
  */
 export function obstacleToFounding(
-  { store, backups, foundEmpty }: FoundingGuard,
+  { store, backups, quarantined = [], foundEmpty }: FoundingGuard,
   roster: Roster,
 ): string | undefined {
   const restored = roster.filter((disk) => disk.startsWith(RESTORED_DISK)).length;
@@ -27,8 +29,10 @@ export function obstacleToFounding(
     return 'this node has its share of a cluster backup, but another initial member has not: empty its disk, and restore it too';
   if (mixesGenerations(store, roster))
     return `the initial members were restored from the backups of different incarnations, so the writes and deletes of one cluster would replace values of the other: empty all disks, and ${RESTORE}`;
-  if (restored > 0 || backups === undefined || foundEmpty === true || backups.hasEarlierData === false)
-    return undefined;
+  if (restored > 0 || foundEmpty === true) return undefined;
+  if (quarantined.length > 0)
+    return `every initial member has an empty disk, but this node has set aside ${quarantined.join(', ')}, whose keys a new cluster would report as not found: ${RESTORE}, or give that data up and ${OVERRIDE}`;
+  if (backups === undefined || backups.hasEarlierData === false) return undefined;
   return backups.hasEarlierData === true
     ? `every initial member has an empty disk, but the backup location has data of a cluster of this name: ${RESTORE}, with --new-secrets if its secrets are lost, or ${OVERRIDE}. If a restore has run, its output says why it took nothing`
     : `every initial member has an empty disk, and this node cannot read its backup location yet (see backup_failed): mend that, or ${OVERRIDE}`;

@@ -13,7 +13,7 @@ import { lastRound } from '../reaping/round-record.ts';
 import { NO_HINT_FIELDS } from '../replica/replica.ts';
 import { decodeRow, encodeRow, type Row, stateFields, stateOf } from '../store/row.ts';
 import { idsInMask } from '@circlet/shared/causality/single-attempt-mask.ts';
-import type { Entry, Locator, Store, Table } from '../store/store.ts';
+import { cursorAfter, type Entry, type Locator, type Store, type Table } from '../store/store.ts';
 import { rowHasIntent, rowIntendsWrite } from '../transactions/intent-rows.ts';
 import { type BackupOrigin, backupOrigin, setOrigin } from './restored-store.ts';
 import type { CopyStart, Snapshot } from './snapshot.ts';
@@ -105,7 +105,7 @@ export function* piecesOf(
         due -= saved.length;
         yield pieceOf('rows', saved, table, due <= 0);
       }
-      after = part.entries.at(-1)?.at;
+      after = cursorAfter(part);
       isAll = part.isAll;
     }
   }

@@ -1,7 +1,14 @@
 import { isAtomicKey } from '@circlet/shared/atomic/key.ts';
 import type { StoredRow } from '../replica/replica.ts';
 import { decodeRow, encodeRow, type Row, stampOf } from '../store/row.ts';
-import { type Entry, type Locator, RING_END, type ScanLimits, type ScanResult } from '../store/store.ts';
+import {
+  cursorAfter,
+  type Entry,
+  type Locator,
+  RING_END,
+  type ScanLimits,
+  type ScanResult,
+} from '../store/store.ts';
 import type { BackupOrigin } from './restored-store.ts';
 
 /** The reap rounds that a copy reflects. They are fixed with its oldest row. */
@@ -63,8 +70,9 @@ export class Snapshot {
   }
 
   /** Takes the next scan of the rows, and returns the entries that belong in the backup. */
-  onScanned({ entries, isAll }: ScanResult): readonly Entry[] {
-    this.scannedPrefix = isAll ? RING_END : (entries.at(-1)?.at.prefix ?? 0);
+  onScanned(found: ScanResult): readonly Entry[] {
+    const { entries } = found;
+    this.scannedPrefix = cursorAfter(found)?.prefix ?? RING_END;
     if (this.state === undefined) return entries;
     return entries.filter((entry) => {
       if (entry.kind === 'found' && !isAtomicKey(entry.at.key)) return true;

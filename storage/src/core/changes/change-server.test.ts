@@ -29,6 +29,7 @@ import { locate } from '../hints/hint-ledger.ts';
 import { RoundRecord } from '../reaping/round-record.ts';
 import { MemoryStore } from '../store/memory-store.ts';
 import { decodeRow, stampOf } from '../store/row.ts';
+import { ScanStops } from '../store/scan-stops.ts';
 
 const THREE = topologyOf(['a', 'b', 'c']);
 const namesOf = ({ keys }: Pick<Changed, 'keys'>) => keys.map(({ key }) => latin1(key, 2));
@@ -210,6 +211,19 @@ describe('a watch that resumes', () => {
     expect(w.follow(since)).toMatchObject({ names: ['first life', 'second life'], status: 'current' });
     expect(namesOf(w.ask({ since, key: keyOf('first life'), isPrefix: false }))).toEqual(['first life']);
     expect(namesOf(w.ask({ since, key: keyOf('old'), isPrefix: false }))).toEqual([]);
+  });
+
+  it('a scan goes on beyond the deleted keys at which the store makes it pause', () => {
+    const w = new Watched();
+    const since = w.ask().position;
+    for (const name of ['a', 'c', 'x']) w.write(name);
+    w.restart();
+    const stops = new ScanStops(undefined, 1);
+    for (const name of ['b', 'c', 'd', 'e']) stops.onDelete('keys', locate(keyOf(name)), 1);
+    w.a.store.stopInKeys = (from, end, reverse) => stops.inKeys(from, end, reverse);
+    let pauses = 0;
+    expect(w.follow(since, () => void pauses++)).toMatchObject({ names: ['a', 'c', 'x'], status: 'current' });
+    expect(pauses).toBeGreaterThanOrEqual(4);
   });
 
   it('a position from a boot that wrote nothing is valid after the next restart', () => {

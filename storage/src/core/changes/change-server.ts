@@ -201,10 +201,15 @@ export class ChangeServer {
     if (this.isOutdated(cycle, poll, stamps.floor)) return { rows: 0, bytes: 0 };
     const key = fromLatin1(poll.key);
     const { began, from } = poll.scan ?? { began: stamps.present, from: key };
+    const stop = poll.isPrefix ? store.stopInKeys?.(from, prefixEnd(key), false) : undefined;
     const found = poll.isPrefix
-      ? store.scanKeys(from, prefixEnd(key), size.rows)
+      ? store.scanKeys(from, stop ?? prefixEnd(key), size.rows)
       : [{ key, prefix: prefixOf(positionOf(key)) }];
-    const { keys, next, work } = changedAmong(store, found, poll.since.stamp, size, (at) => this.isOwned(at));
+    const {
+      keys,
+      next = stop,
+      work,
+    } = changedAmong(store, found, poll.since.stamp, size, (at) => this.isOwned(at));
     if (next === undefined) this.reply(cycle, poll, keys, began);
     else this.reply(cycle, poll, keys, poll.since, { began, from: next });
     return work;

@@ -19,7 +19,14 @@ import { HintTargets } from './hint-targets.ts';
 import type { StoredRow } from '../replica/replica.ts';
 import { decodeRow, encodeRow, type Row } from '../store/row.ts';
 import { paginate, partsOfRow } from '../transfer/state-parts.ts';
-import { justBefore, type Locator, type ScanResult, type Store, valueBytes } from '../store/store.ts';
+import {
+  cursorAfter,
+  justBefore,
+  type Locator,
+  type ScanResult,
+  type Store,
+  valueBytes,
+} from '../store/store.ts';
 
 /**
  * Limits on the hints that a node holds. They apply only at admission: an acknowledged hint is never evicted
@@ -222,6 +229,7 @@ export class HintLedger {
           reached = entry.at.key;
         }
         ({ isAll } = found);
+        reached = found.stoppedAt?.key ?? reached;
         const isFull = !isAll || work.rows > size.rows || work.bytes > size.bytes;
         if (isFull && reached.length > 0) return { entries, next: reached, work };
       }
@@ -258,10 +266,10 @@ export class HintLedger {
    */
   discard(target: string, after: Locator | undefined, isSpared: (at: Locator) => boolean): Discarded {
     const limits = { entries: SLICE_ROWS, bytes: SLICE_BYTES };
-    const { entries, isAll } = this.store.scanWithin('hints', after, limits);
+    const found = this.store.scanWithin('hints', after, limits);
     let keys = 0;
     let bytes = 0;
-    for (const entry of entries) {
+    for (const entry of found.entries) {
       if (entry.kind === 'corrupt' || isSpared(entry.at)) continue;
       const row = decodeRow(entry.value);
       if (!this.isFor(entry.at.key, row, target)) continue;
@@ -269,7 +277,7 @@ export class HintLedger {
       keys++;
       bytes += bytesOf(entry.at.key, row);
     }
-    return { keys, bytes, reached: isAll ? undefined : entries.at(-1)?.at };
+    return { keys, bytes, reached: cursorAfter(found) };
   }
 
   /** Removes `target` from the hint's targets, and deletes the hint if none is left. */
@@ -305,13 +313,13 @@ export class HintLedger {
   scanSlice(): number {
     const limits = { entries: SLICE_ROWS, bytes: SLICE_BYTES };
     // This runs every second, and there are usually no hints.
-    const { entries, isAll } =
-      this.held === 0 ? EMPTY_SCAN : this.store.scanWithin('hints', this.cursor, limits);
+    const found = this.held === 0 ? EMPTY_SCAN : this.store.scanWithin('hints', this.cursor, limits);
+    const { entries, isAll } = found;
     for (const entry of entries) {
       if (entry.kind === 'found') this.visit(entry.at, decodeRow(entry.value));
       else this.dropCorrupt(entry.at);
     }
-    this.cursor = isAll ? undefined : entries.at(-1)?.at;
+    this.cursor = cursorAfter(found);
     if (isAll) this.tally.endScan();
     if (isAll && this.needsRecount && !this.isCounting) this.recount();
     const { lost } = this;
@@ -348,7 +356,7 @@ export class HintLedger {
   countSlice({ rows, bytes }: SliceSize): Work {
     const from = justBefore(must(this.uncountedFrom, 'a count is running'));
     const found = this.store.scanWithin('hints', from, { entries: rows, bytes });
-    const last = found.isAll ? undefined : found.entries.at(-1)?.at;
+    const last = cursorAfter(found);
     this.uncountedFrom = last && last.prefix + 1;
     // The scan stopped at a hint, and its position may hold more.
     const rest = last === undefined ? [] : this.store.scan('hints', last, this.held, this.uncountedFrom);

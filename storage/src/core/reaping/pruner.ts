@@ -7,7 +7,7 @@ import { Reader, Writer } from '@circlet/shared/codec/bytes.ts';
 import { rangeOf } from '@circlet/shared/merkle/range.ts';
 import type { Ring } from '@circlet/shared/ring/topology.ts';
 import type { Row } from '../store/row.ts';
-import { justBefore, type Locator, shareUpTo, type Store, valueBytes } from '../store/store.ts';
+import { cursorAfter, justBefore, type Locator, shareUpTo, type Store, valueBytes } from '../store/store.ts';
 import type { SliceSize, Work } from '../background/job.ts';
 import { BusyRows } from './busy-rows.ts';
 
@@ -106,10 +106,10 @@ export class Pruner {
   /** Runs one slice of the background pass. `settle` prunes a stored row if necessary. */
   runSlice({ rows, bytes }: SliceSize, settle: (at: Locator, value: Uint8Array) => void): Work | undefined {
     if (!this.isRunning) return undefined;
-    const { entries, isAll } = this.store.scanWithin('rows', this.cursor, { entries: rows, bytes });
-    const last = entries.at(-1)?.at;
-    // Copy the key: it is a view into the scan's buffer, which the cursor outlives.
-    if (last !== undefined) this.cursor = { prefix: last.prefix, key: last.key.slice() };
+    const found = this.store.scanWithin('rows', this.cursor, { entries: rows, bytes });
+    const { entries, isAll } = found;
+    const last = cursorAfter(found);
+    this.cursor = last ?? this.cursor;
     for (const entry of entries) if (entry.kind === 'found') settle(entry.at, entry.value);
     this.unsavedRows += entries.length;
     if (last !== undefined && this.unsavedRows >= SAVE_EVERY_ROWS) this.saveProgress(last.prefix);

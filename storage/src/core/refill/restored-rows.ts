@@ -121,14 +121,18 @@ export class RestoredRows {
       (isUnwanted && this.intactOwners(vnode).length > 0) ||
       (isComparable && origin.epoch < ring.reapEpochOf(vnode) && ring.lostIn(vnode) <= origin.epoch);
     return Array.from({ length: ring.vnodes }, (_, vnode) => vnode).filter(
-      (vnode) => isOutdated(vnode) && this.hasRowsOf(vnode),
+      (vnode) => isOutdated(vnode) && this.mayHaveRowsOf(vnode),
     );
   }
 
-  private hasRowsOf(vnode: number): boolean {
+  private mayHaveRowsOf(vnode: number): boolean {
     const [first, end] = prefixesOf(wholeVnode(vnode), this.ring.vnodes);
-    const { entries } = this.store.scanWithin('rows', justBefore(first), { entries: 1, bytes: 1, end });
-    return entries.length > 0;
+    const { entries, isAll } = this.store.scanWithin('rows', justBefore(first), {
+      entries: 1,
+      bytes: 1,
+      end,
+    });
+    return entries.length > 0 || !isAll;
   }
 
   private intactOwners(vnode: number): readonly string[] {

@@ -1,6 +1,14 @@
 import { prefixesOf, wholeVnode } from '@circlet/shared/merkle/range.ts';
 import type { Ring } from '@circlet/shared/ring/topology.ts';
-import { type Entry, justBefore, type Locator, type Store, type Table, valueBytes } from '../store/store.ts';
+import {
+  cursorAfter,
+  type Entry,
+  justBefore,
+  type Locator,
+  type Store,
+  type Table,
+  valueBytes,
+} from '../store/store.ts';
 import type { SliceSize, Work } from '../background/job.ts';
 
 /**
@@ -43,12 +51,14 @@ export class ThrottledScan {
       if (vnode === undefined) break;
       const [first, end] = prefixesOf(wholeVnode(vnode), this.ring.vnodes);
       const limits = { entries: size.rows - rows, bytes: size.bytes - bytes, end };
-      const { entries, isAll } = this.store.scanWithin(this.table, this.after ?? justBefore(first), limits);
+      const found = this.store.scanWithin(this.table, this.after ?? justBefore(first), limits);
+      const { entries, isAll } = found;
       visit(entries);
       rows += entries.length;
       bytes += valueBytes(entries);
-      this.after = isAll ? undefined : entries.at(-1)?.at;
-      if (isAll) this.remaining.shift();
+      this.after = cursorAfter(found);
+      if (!isAll) break;
+      this.remaining.shift();
     }
     return { rows, bytes };
   }

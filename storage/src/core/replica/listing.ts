@@ -26,14 +26,16 @@ export function listKeys(
   const order = new ListOrder(request);
   const generation = replicas.ring?.topology.generation ?? '';
   const names: ListedName[] = [];
-  let reached = order.first;
+  let reached: Uint8Array = order.first;
   let bytes = 0;
   let live = 0;
   let rows = 0;
   const readsMax = (volume?.reads() ?? 0) + DISK_READS_MAX;
   let count = order.hasFolders ? NAMES_AFTER_FOLDER : Math.min(NAMES_MAX, Math.max(1, limit));
   for (let left = NAMES_MAX; left > 0 && !order.isOver(reached); ) {
-    const { from, end } = order.rest(reached);
+    const rest = order.rest(reached);
+    const stop = store.stopInKeys?.(rest.from, rest.end, order.reverse);
+    const [from, end] = order.reverse ? [stop ?? rest.from, rest.end] : [rest.from, stop ?? rest.end];
     const found = store.scanKeys(from, end, count, order.reverse);
     for (const { key, prefix } of found) {
       const { vnode } = rangeOf(prefix, 0, vnodes);
@@ -52,9 +54,10 @@ export function listKeys(
       if (isSlow || bytes >= BYTES_MAX || live >= limit) return { kind: 'listReply', id, names, reached };
     }
     const last = found[count - 1];
-    const scannedTo = last === undefined ? order.last : order.after(last.key);
+    const scannedTo = last === undefined ? (stop ?? order.last) : order.after(last.key);
     const hasSkipped = order.compare(reached, scannedTo) > 0;
     if (!hasSkipped) reached = scannedTo;
+    if (last === undefined && !hasSkipped) break;
     left -= count;
     count = Math.min(left, hasSkipped ? NAMES_AFTER_FOLDER : 2 * count);
   }

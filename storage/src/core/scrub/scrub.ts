@@ -6,7 +6,7 @@ import type { Now } from '@circlet/shared/host/machine.ts';
 import type { KeyState } from '@circlet/shared/causality/key-state.ts';
 import { isPrunable } from '@circlet/shared/causality/prune.ts';
 import { decodeRow, type Row, stateOf } from '../store/row.ts';
-import { type Entry, type Locator, shareUpTo, type Store, valueBytes } from '../store/store.ts';
+import { cursorAfter, type Entry, type Locator, shareUpTo, type Store, valueBytes } from '../store/store.ts';
 import type { SliceSize } from '../background/job.ts';
 import { hashOf, type Trees } from '../anti-entropy/trees.ts';
 
@@ -107,7 +107,8 @@ export class Scrub {
       return { ...NOTHING_FOUND, vanished: short, read };
     }
     if (this.cursor === undefined) this.passBeganMs = monoMs;
-    const { entries, isAll } = this.store.scanWithin('rows', this.cursor, { entries: limit, bytes });
+    const found = this.store.scanWithin('rows', this.cursor, { entries: limit, bytes });
+    const { entries, isAll } = found;
     for (const entry of entries)
       if (entry.kind === 'found') this.visit(entry.at, decodeRow(entry.value), wallMs);
     if (isAll) {
@@ -115,12 +116,11 @@ export class Scrub {
       this.reapableLastPass = this.reapableThisPass;
       this.reapableThisPass = 0;
     }
-    const last = isAll ? undefined : entries.at(-1)?.at;
+    const last = cursorAfter(found);
     const end = last === undefined ? this.leaves : this.trees.leafOf(last.prefix);
     const sums = this.sum(entries);
     this.compare(sums, end);
-    // Copy the key, which is a view into the scan's buffer.
-    this.cursor = last && { prefix: last.prefix, key: last.key.slice() };
+    this.cursor = last;
     this.next = last === undefined ? 0 : end;
     this.partialSum = (last && sums.get(end)) ?? EMPTY_HASH;
     // A scan goes from row to row. A lookup also verifies the B-tree path from the root to each row.

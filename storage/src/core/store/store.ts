@@ -24,7 +24,10 @@ export interface Store {
    * `end`.
    */
   scan(table: Table, after: Locator | undefined, limit: number, end?: number): readonly Entry[];
-  /** Scans like `scan`, with a byte limit as well: a few hundred rows can take hundreds of megabytes. */
+  /**
+   * Scans like `scan`, but does a bounded amount of work. It has a byte limit, because a few hundred rows can take hundreds
+   * of megabytes. It may also end among deleted entries, without having found any. Go on at {@link cursorAfter}.
+   */
   scanWithin(table: Table, after: Locator | undefined, limits: ScanLimits): ScanResult;
   /** Returns the rows with this prefix, as a scan would. An engine has it if its scans cost more than its lookups. */
   rowsAt?(prefix: number): readonly Entry[];
@@ -34,6 +37,11 @@ export interface Store {
    * list a key whose row is gone.
    */
   scanKeys(from: Uint8Array, end: Uint8Array, limit: number, reverse?: boolean): readonly Locator[];
+  /**
+   * Returns a key between `from` and `end` beyond which `scanKeys` would pass over too many deleted keys, if there is one.
+   * A caller on a node's thread scans only that far.
+   */
+  stopInKeys?(from: Uint8Array, end: Uint8Array, reverse: boolean): Uint8Array | undefined;
   /**
    * Returns whether the key index has this key. The index has no checksums, so this is how a lost entry is
    * detected.
@@ -124,10 +132,7 @@ export type Entry =
   | { readonly kind: 'found'; readonly at: Locator; readonly value: Uint8Array }
   | { readonly kind: 'corrupt'; readonly at: Locator };
 
-/**
- * The limits of one scan. It ends with the entry that reaches a limit, so it returns at least one entry if
- * any exists.
- */
+/** The limits of one scan. It ends with the entry that reaches a limit. */
 export interface ScanLimits {
   readonly entries: number;
   /** The total size of the values. A corrupt entry counts as 0. */
@@ -140,6 +145,15 @@ export interface ScanResult {
   readonly entries: readonly Entry[];
   /** True if no limit was reached, so no entries follow. A short result alone does not imply that. */
   readonly isAll: boolean;
+  /** The deleted entry at which the scan has ended, if it has passed over too many (`scan-stops.ts`). */
+  readonly stoppedAt?: Locator;
+}
+
+/** Returns the `after` argument with which a scan goes on, or undefined if it has ended. */
+export function cursorAfter({ entries, isAll, stoppedAt }: ScanResult): Locator | undefined {
+  const last = isAll ? undefined : (stoppedAt ?? entries.at(-1)?.at);
+  // The key can be a view into the scan's buffer, which the cursor outlives.
+  return last && { prefix: last.prefix, key: last.key.slice() };
 }
 
 /** The end of the ring: greater than every prefix. */

@@ -5,7 +5,14 @@ import { prefixesOf, type Range } from '@circlet/shared/merkle/range.ts';
 import type { WireStatePart } from '@circlet/shared/protocol/state-part.ts';
 import { decodeRow, stateOf } from '../store/row.ts';
 import { partsOfRow } from './state-parts.ts';
-import { type Entry, justBefore, type ScanLimits, type ScanResult, type Store } from '../store/store.ts';
+import {
+  cursorAfter,
+  type Entry,
+  justBefore,
+  type ScanLimits,
+  type ScanResult,
+  type Store,
+} from '../store/store.ts';
 import { hashOf } from '../anti-entropy/trees.ts';
 
 /** A position on the ring with the rows stored there, nearly always one. */
@@ -42,9 +49,10 @@ export function scanRange(
   end: number,
   limits: { readonly entries: number; readonly bytes: number },
 ): KeyRange {
-  const { entries, isAll } = store.scanWithin('rows', justBefore(first), { ...limits, end });
-  const last = entries.at(-1)?.at;
-  if (isAll || last === undefined) return { positions: groupByPosition(entries), reached: end };
+  const found = store.scanWithin('rows', justBefore(first), { ...limits, end });
+  const { entries } = found;
+  const last = cursorAfter(found);
+  if (last === undefined) return { positions: groupByPosition(entries), reached: end };
   // The scan stopped at a row, and its position may hold more.
   const next = last.prefix + 1;
   const rest = store.scan('rows', last, ROWS_MAX, next);

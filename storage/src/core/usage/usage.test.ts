@@ -21,7 +21,7 @@ function boot(store: MemoryStore, counts = true) {
   return {
     usage,
     build(rows = 1_000) {
-      const entries = trees.build(rows);
+      const { entries } = trees.build(rows);
       usage?.onTreeRows({ entries, isAll: trees.isComplete });
     },
     write(key: Uint8Array, bytes: number) {

@@ -13,7 +13,14 @@ import type { Ring } from '@circlet/shared/ring/topology.ts';
 import { isUpTo, type Trees } from '../anti-entropy/trees.ts';
 import type { Cycle } from '../effects.ts';
 import { decodeRow, type Row } from '../store/row.ts';
-import { type Locator, type ScanResult, shareUpTo, type Store, valueBytes } from '../store/store.ts';
+import {
+  cursorAfter,
+  type Locator,
+  type ScanResult,
+  shareUpTo,
+  type Store,
+  valueBytes,
+} from '../store/store.ts';
 import type { SliceSize, Work } from '../background/job.ts';
 import { BucketCounts, snapshotSchema } from './bucket-counts.ts';
 import { liveValueOf } from './live-value.ts';
@@ -184,16 +191,14 @@ export class Usage {
     return { rows: scanned.entries.length, bytes: valueBytes(scanned.entries) };
   }
 
-  private count({ entries, isAll }: ScanResult, withTrees: boolean): void {
-    for (const entry of entries) {
+  private count(found: ScanResult, withTrees: boolean): void {
+    for (const entry of found.entries) {
       const { key } = entry.at;
       if (entry.kind === 'corrupt' || isInternal(key)) continue;
       const value = liveValueOf(key, decodeRow(entry.value).state, this.generation);
       if (value !== undefined) this.counts.add(bucketOf(key), value);
     }
-    const last = isAll ? undefined : entries.at(-1)?.at;
-    // Copy the key, which is a view into the scan's buffer.
-    const cursor = last && { prefix: last.prefix, key: last.key.slice() };
+    const cursor = cursorAfter(found);
     this.progress = cursor === undefined ? { kind: 'done' } : { kind: 'counting', withTrees, cursor };
   }
 

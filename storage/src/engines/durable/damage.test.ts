@@ -8,9 +8,9 @@ import { beforeAll, describe, expect, it } from 'vitest';
 import { locatorOf, storedWrites, valueOf } from '../../../testing/durable/committer.ts';
 import { ENGINES } from '../../../testing/durable/engines.ts';
 import { bytes, inTransaction } from '../../../testing/store-conformance.ts';
+import { StoreOutdated } from '../../core/store/store.ts';
 import { RocksStore } from '../../rocksdb/rocks-store.ts';
 import type { Engine } from '../engine.ts';
-import { StoreDamaged } from '../errors.ts';
 
 const WRITES = 60;
 const directory = temporaryFolder();
@@ -34,7 +34,7 @@ describe.each(ENGINES)('$name', ({ name, file, definition, open, start }) => {
     engine.close();
   });
 
-  /** Starts a node's engine on a damaged copy, and reads all rows. */
+  /** Starts a node's engine on a damaged copy, and reads all rows. One restart must deal with what that finds. */
   function verdictAfter(image: string, damaged: string, damage: (path: string) => void): string {
     rmSync(dataDir, { recursive: true, force: true });
     cpSync(image, dataDir, { recursive: true, filter: (path) => !path.endsWith('.reserve') });
@@ -42,8 +42,8 @@ describe.each(ENGINES)('$name', ({ name, file, definition, open, start }) => {
     try {
       return verdictOn(start(dataDir));
     } catch (error) {
-      if (definition.isCorruption(error)) return 'noticed';
-      throw error;
+      if (!definition.isCorruption(error)) throw error;
+      return verdictOn(start(dataDir));
     }
   }
 
@@ -53,6 +53,9 @@ describe.each(ENGINES)('$name', ({ name, file, definition, open, start }) => {
       if (engine.store.scan('rows', undefined, WRITES + 1).some(({ kind }) => kind === 'corrupt'))
         return 'noticed';
       return storedWrites(engine.store, WRITES).size === WRITES ? 'intact' : 'lost in silence';
+    } catch (error) {
+      engine.onFatalError(error);
+      throw error;
     } finally {
       engine.close();
     }
@@ -102,20 +105,24 @@ describe.each(ENGINES)('$name', ({ name, file, definition, open, start }) => {
     },
   );
 
-  it('a store that was found corrupt is set aside with its rows, also the second time', () => {
+  it('a second quarantine keeps the store of the first', () => {
     const folder = join(directory, name, 'twice');
-    for (const round of ['first', 'second']) {
+    const asides = ['damaged', 'damaged-2'].map((end) => join(folder, `${file}.${end}`));
+    for (const [round, aside] of asides.entries()) {
       const engine = start(folder);
-      inTransaction(engine.store, () => engine.store.writeMeta('topology', bytes(round)));
-      engine.onFatalError(new StoreDamaged('as a read has found'));
+      inTransaction(engine.store, () => engine.store.writeMeta('topology', bytes(aside)));
+      engine.onFatalError(new StoreOutdated());
       engine.close();
       const events: string[] = [];
       const fresh = start(folder, events);
       expect(events).toEqual(['store_set_aside']);
       expect(fresh.store.readMeta('topology')).toBeUndefined();
+      expect(fresh.quarantined).toEqual(asides.slice(0, round + 1));
       fresh.close();
-      const kept = open(join(folder, `${file}.damaged`));
-      expect(kept.readMeta('topology')).toEqual(bytes(round));
+    }
+    for (const aside of asides) {
+      const kept = open(aside);
+      expect(kept.readMeta('topology')).toEqual(bytes(aside));
       kept.close();
     }
   });

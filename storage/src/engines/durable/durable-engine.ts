@@ -1,3 +1,4 @@
+import type { LogEvent } from '@circlet/shared/host/machine.ts';
 import type { Store } from '../../core/store/store.ts';
 import type { OpenEngine } from '../engine.ts';
 
@@ -20,17 +21,33 @@ export interface DurableEngine {
 }
 
 export interface LoadedEngine {
-  /** Opening the result quarantines a corrupt store, and throws `StoreUnusable` if the store is foreign or in use. */
+  /** Opening the result throws `StoreUnusable` if the store is foreign or in use. `damage.ts` deals with a corrupt one. */
   forNode(options: EngineOptions): OpenEngine;
+  /**
+   * Makes a locked store usable again, in which damage has been reported. If it cannot be saved, returns the reason to
+   * set it aside. Throws if a later attempt could succeed.
+   */
+  readonly rescue: (rescue: Rescue) => string | undefined;
   /** Locks and opens a store, or creates it, without quarantine, reserve or maintenance. */
   openStore(options: StoreOptions): Store;
   /** Converts a closed store to the format that earlier releases can open, and returns that format. Absent if they lack the engine. */
   readonly downgrade?: (path: string, progress: (done: string) => void) => number;
 }
 
+export interface Rescue {
+  readonly path: string;
+  /** The error that has shown the damage. */
+  readonly damage: string;
+  readonly log: (entry: LogEvent) => void;
+  /** Called often, with the share of the work that is done. */
+  readonly onProgress: (share: number) => void;
+}
+
 export interface EngineOptions {
   readonly dataDir: string;
   readonly cacheKiB: number;
+  /** Under a memory limit, returns the cache that fits beside the engine's indexes. Call it once a second. */
+  readonly cacheBeside?: ((indexKiB: number) => number) | undefined;
 }
 
 export interface StoreOptions {
@@ -52,6 +69,8 @@ export interface StoreFiles {
   readonly sideFiles: readonly PathOf[];
   /** Other programs leave these beside a store. They are deleted with it, and need not be writable. */
   readonly strayFiles: readonly PathOf[];
+  /** Where the store is while a salvaged copy takes its place. For a moment, neither has the store's name. */
+  readonly replaced?: PathOf;
 }
 
 type PathOf = (storePath: string) => string;

@@ -1,5 +1,6 @@
-import { closeSync, constants, existsSync, fdatasyncSync, openSync, writeSync } from 'node:fs';
+import { closeSync, constants, fdatasyncSync, openSync, writeSync } from 'node:fs';
 import { crc32 } from 'node:zlib';
+import { exists } from '../../exists.ts';
 import { readSynced } from './read-synced.ts';
 
 /**
@@ -56,7 +57,7 @@ export class MetaMirror {
 
   /** Opens the file now. By the next change of the topology, its path could lead into another store. */
   openIfPresent(): void {
-    if (existsSync(this.path)) this.file ??= openSync(this.path, 'r+');
+    if (exists(this.path)) this.file ??= openSync(this.path, 'r+');
   }
 
   close(): void {

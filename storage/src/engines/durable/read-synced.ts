@@ -1,11 +1,12 @@
-import { closeSync, existsSync, fdatasyncSync, openSync, readFileSync } from 'node:fs';
+import { closeSync, fdatasyncSync, openSync, readFileSync } from 'node:fs';
+import { exists } from '../../exists.ts';
 
 /**
  * Syncs a small file and then reads it, so that the result also survives a power cut. Its writer may have
  * been killed before syncing.
  */
 export function readSynced(path: string): Buffer {
-  if (!existsSync(path)) return Buffer.alloc(0);
+  if (!exists(path)) return Buffer.alloc(0);
   const file = openSync(path, 'r');
   try {
     fdatasyncSync(file);

@@ -57,12 +57,13 @@ function reserveOf(volumeBytes: number): number {
  */
 export class Reserve {
   isFull = false;
+  /** As of the last measurement. */
+  roomBytes = Number.POSITIVE_INFINITY;
   private readonly store: ReservedStore;
   private readonly space: StoreSpace;
   private readonly path: string;
   private readonly ballast: Ballast;
   private bytes = 0;
-  private roomBytes = Number.POSITIVE_INFINITY;
   /** The size that the WAL can reach. */
   private walRoomBytes = Number.POSITIVE_INFINITY;
   /** The store's `bytesWritten` at the last measurement, and when the next is due. */

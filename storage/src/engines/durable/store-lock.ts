@@ -1,8 +1,9 @@
 import { DatabaseSync } from 'node:sqlite';
-import { toOpenError } from '../../sqlite/errors.ts';
+import { isBusy, toOpenError } from '../../sqlite/errors.ts';
 import { StoreDamaged, StoreUnusable } from '../errors.ts';
 import type { StoreFiles } from './durable-engine.ts';
 import { ensureWritable, lockPathOf } from './store-access.ts';
+import { readThrough } from './unreadable-files.ts';
 
 /**
  * Gives one process exclusive access to a store's files. A library's own lock comes too late, because the WAL is
@@ -17,12 +18,14 @@ export class StoreLock {
   /** Creates the directory. Throws if this process may not write the files, or another holds the lock. */
   constructor(files: StoreFiles, path: string) {
     ensureWritable(files, path);
-    this.file = new DatabaseSync(lockPathOf(path));
+    let file: DatabaseSync | undefined;
     try {
+      this.file = file = new DatabaseSync(lockPathOf(path));
       // A journal file would need space, and the disk may be full.
-      this.file.exec('PRAGMA journal_mode = MEMORY; BEGIN EXCLUSIVE');
+      file.exec('PRAGMA journal_mode = MEMORY; BEGIN EXCLUSIVE');
     } catch (error) {
-      this.file.close();
+      file?.close();
+      if (!isBusy(error)) readThrough(lockPathOf(path), Number.POSITIVE_INFINITY);
       const refusal = toOpenError(path, error);
       // Damage to the lock file says nothing about the store, which must not be quarantined for it.
       throw refusal instanceof StoreDamaged

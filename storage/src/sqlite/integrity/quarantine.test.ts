@@ -4,10 +4,13 @@ import { DatabaseSync } from 'node:sqlite';
 import { temporaryFolder } from '@circlet/shared/testing/temporary-folder.ts';
 import { expect, it } from 'vitest';
 import { locatorOf } from '../../../testing/durable/committer.ts';
-import { openOrQuarantine, markIfCorrupt } from '../../engines/durable/quarantine.ts';
+import { markDamage, openDespiteDamage } from '../../engines/durable/damage.ts';
 import { StoreDamaged, StoreUnusable } from '../../engines/errors.ts';
 import { SQLITE } from '../definition.ts';
 import { SqliteStore } from '../sqlite-store.ts';
+import { confirmDamage } from './confirm-damage.ts';
+
+const MALFORMED = new Error('database disk image is malformed');
 
 const fresh = () => join(temporaryFolder(), 'store.sqlite');
 const open = (path: string) => new SqliteStore({ path, cacheKiB: 1024 });
@@ -17,11 +20,11 @@ function openWithQuarantine(path: string): {
   readonly aside: readonly string[];
 } {
   const aside: string[] = [];
-  const store = openOrQuarantine(
-    SQLITE,
+  const store = openDespiteDamage(
+    { ...SQLITE, rescue: confirmDamage },
     path,
     () => open(path),
-    (to) => aside.push(to),
+    ({ event, fields }) => event === 'store_set_aside' && aside.push(String(fields?.['to'])),
   );
   return { store, aside };
 }
@@ -78,14 +81,16 @@ it.each<[string, (bytes: Buffer) => Buffer]>([
   again.store.close();
 });
 
-it('a store found corrupt while in use is quarantined at the next start', () => {
+it('a store that SQLite has called malformed is quarantined at the next start, unless only a read had failed', () => {
   const path = fresh();
-  filled(path);
-  markIfCorrupt(SQLITE, path, new Error('something else'));
+  const disk = filled(path);
+  markDamage(path, MALFORMED);
   const intact = openWithQuarantine(path);
-  expect(intact.aside).toEqual([]);
+  expect([intact.aside, intact.store.disk, intact.store.mayHaveLostCommits]).toEqual([[], disk, false]);
   intact.store.close();
-  markIfCorrupt(SQLITE, path, Object.assign(new Error('database disk image is malformed'), { errcode: 11 }));
+  const bytes = readFileSync(path);
+  writeFileSync(path, bytes.with(bytes.indexOf('value 500') & ~4095, 0));
+  markDamage(path, MALFORMED);
   const { store, aside } = openWithQuarantine(path);
   expect(store.count('rows')).toBe(0);
   expect(aside).toEqual([`${path}.damaged`]);
@@ -99,7 +104,7 @@ it('a quarantined file survives a crash in the middle of the quarantine', () => 
   const path = fresh();
   filled(path);
   const bytes = readFileSync(path);
-  markIfCorrupt(SQLITE, path, Object.assign(new Error('database disk image is malformed'), { errcode: 11 }));
+  markDamage(path, MALFORMED);
   renameSync(path, `${path}.damaged`);
   const { store } = openWithQuarantine(path);
   expect(store.count('rows')).toBe(0);

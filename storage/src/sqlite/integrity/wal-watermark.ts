@@ -11,6 +11,7 @@ import {
 } from 'node:fs';
 import type { DatabaseSync, StatementSync } from 'node:sqlite';
 import { crc32 } from 'node:zlib';
+import { exists } from '../../exists.ts';
 import type { CheckpointSchedule } from '../checkpoint-schedule.ts';
 import { type CommittedWal, readCommittedWal, FRAME_HEADER, WAL_HEADER } from './wal.ts';
 import { readSynced } from '../../engines/durable/read-synced.ts';
@@ -78,6 +79,7 @@ export class WalWatermark {
 
   /** Deletes the watermark if SQLite checkpointed and removed the WAL when it closed the database. */
   static afterClose(path: string): void {
+    // In doubt it goes, because a watermark without its WAL would report lost commits.
     if (!existsSync(walPathOf(path))) rmSync(watermarkPathOf(path), { force: true });
   }
 
@@ -243,7 +245,7 @@ const PIECE_BYTES = 1 << 20;
  * node would otherwise report that commit as durable.
  */
 function scanWal(path: string): CommittedWal & { readonly salts: Buffer } {
-  if (!existsSync(path)) return { end: 0, frame: 0, salts: Buffer.alloc(0) };
+  if (!exists(path)) return { end: 0, frame: 0, salts: Buffer.alloc(0) };
   const wal = openSync(path, 'r');
   try {
     return scanOpenWal(wal);

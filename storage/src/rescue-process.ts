@@ -1,0 +1,33 @@
+import { writeSync } from 'node:fs';
+import { join } from 'node:path';
+import { fileErrorText } from '@circlet/shared/adapters/file-errors.ts';
+import type { LogEvent } from '@circlet/shared/host/machine.ts';
+import { engineFor } from './engines/data-directory.ts';
+import { rescueOrQuarantine } from './engines/durable/damage.ts';
+
+/** The child process of `rescue.ts`. It writes one of these on each line. */
+export type RescueReport =
+  | { readonly entry: LogEvent }
+  | { readonly share: number }
+  | { readonly failure: string };
+
+/** Fails once the node has gone, which ends this process too. */
+const report = (line: RescueReport): void => void writeSync(1, `${JSON.stringify(line)}\n`);
+
+const [dataDir = '', name = '', damage = ''] = process.argv.slice(2);
+try {
+  const engine = engineFor(dataDir, name);
+  const { rescue } = await engine.load();
+  const path = join(dataDir, engine.files.name);
+  rescueOrQuarantine(
+    { ...engine, rescue },
+    path,
+    damage,
+    (entry) => report({ entry }),
+    (share) => report({ share }),
+  );
+} catch (error) {
+  report({ failure: fileErrorText(error) ?? (error instanceof Error ? error.message : String(error)) });
+}
+// A natural exit would flush RocksDB.
+process.exit();
