@@ -808,6 +808,8 @@ spec:
           value: /secrets/cluster/secrets
         - name: CIRCLET_NATS_NKEY_FILE
           value: /secrets/nats/seed
+        - name: CIRCLET_CACHE_KIB
+          value: "65536"
         envFrom:
         - configMapRef:
             name: circlet-defaults-t2bt2chdkh
@@ -842,7 +844,7 @@ spec:
           periodSeconds: 2
         resources:
           limits:
-            memory: 512Mi
+            memory: 4Gi
           requests:
             cpu: 50m
             memory: 128Mi

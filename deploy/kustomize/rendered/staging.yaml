@@ -2570,6 +2570,8 @@ spec:
           value: /backups
         - name: BACKUPS
           value: $(CIRCLET_BACKUP_DIR)
+        - name: CIRCLET_CACHE_KIB
+          value: "65536"
         envFrom:
         - configMapRef:
             name: circlet-defaults-7ht56f7h46
@@ -2604,7 +2606,7 @@ spec:
           periodSeconds: 2
         resources:
           limits:
-            memory: 512Mi
+            memory: 4Gi
           requests:
             cpu: 500m
             memory: 512Mi
@@ -2683,7 +2685,7 @@ spec:
         name: restore
         resources:
           limits:
-            memory: 512Mi
+            memory: 4Gi
           requests:
             cpu: 50m
             memory: 512Mi

@@ -24,7 +24,8 @@ patches:
                     cpu: 50m
                     memory: 512Mi
                   limits:
-                    memory: 512Mi
+                    # A restore onto RocksDB holds the indexes of all that it has written.
+                    memory: 4Gi
 replacements:
   # Kustomize inserts this value, because Kubernetes would not expand the variable in its default.
   - source: { kind: ConfigMap, name: circlet, fieldPath: data.RESTORE_FROM }

@@ -41,3 +41,9 @@ patches:
         value:
           cpu: 50m
           memory: 128Mi
+  # On RocksDB, the indexes of a full volume can take this much (docs/operations/sizing.md).
+  - target: { kind: StatefulSet, name: storage }
+    patch: |-
+      - { op: replace, path: /spec/template/spec/containers/0/resources/limits/memory, value: 4Gi }
+      # The cache would otherwise follow that limit, far beyond the request.
+      - { op: add, path: /spec/template/spec/containers/0/env/-, value: { name: CIRCLET_CACHE_KIB, value: "65536" } }

@@ -39,3 +39,10 @@ secretGenerator:
     files: [seed=secrets/coordinator.seed]
   - name: circlet-nats-keys
     files: [keys.conf=secrets/nats-keys.conf]
+patches:
+  # On RocksDB, the indexes of a full volume can take this much (docs/operations/sizing.md).
+  - target: { kind: StatefulSet, name: storage }
+    patch: |-
+      - { op: replace, path: /spec/template/spec/containers/0/resources/limits/memory, value: 4Gi }
+      # The cache would otherwise follow that limit, far beyond the request.
+      - { op: add, path: /spec/template/spec/containers/0/env/-, value: { name: CIRCLET_CACHE_KIB, value: "65536" } }
