@@ -9,7 +9,11 @@ interface Fault {
 }
 
 /** The kinds are injected in rotation, so that even a short run covers them all. */
-export const KINDS = ['kill', 'freeze', 'partition', 'breakLink', 'partitionOneWay', 'fillDisk'] as const;
+export const KINDS = [
+  ...(['kill', 'freeze', 'partition', 'breakLink', 'partitionOneWay', 'fillDisk'] as const),
+  // The simulator flips bits in SQLite's files, but does not run RocksDB.
+  ...(process.env['CIRCLET_ENGINE'] === 'rocksdb' ? (['flipBit'] as const) : []),
+];
 
 /**
  * Injects one fault at a time. Two at once can exceed what a write with two copies survives, so a loss would
@@ -29,8 +33,8 @@ export class Faults {
   }
 
   /** Injects the next fault. */
-  inject(): Fault {
-    const fault = this[must(KINDS[this.injected++ % KINDS.length], 'a kind')]();
+  async inject(): Promise<Fault> {
+    const fault = await this[must(KINDS[this.injected++ % KINDS.length], 'a kind')]();
     const [kind = ''] = fault.description.split(':');
     this.counts.set(kind, (this.counts.get(kind) ?? 0) + 1);
     return fault;
@@ -85,6 +89,13 @@ export class Faults {
     const pod = this.pick(STORAGE);
     this.pods.fill(pod);
     return { description: `disk full: ${pod}`, undo: () => this.pods.empty(pod) };
+  }
+
+  /** The node finds the damage at some later time, when other faults may be going on. */
+  private async flipBit(): Promise<Fault> {
+    const pod = this.pick(STORAGE);
+    const where = await this.pods.flipBit(pod, this.random);
+    return { description: `bit flipped: ${pod} ${where}`, undo: () => undefined };
   }
 
   /**

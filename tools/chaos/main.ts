@@ -15,7 +15,7 @@ import { SetWorkload } from './sets.ts';
 
 /**
  * `npm run chaos`: runs a cluster on ten emulated machines (network namespaces). While clients write, it
- * kills, freezes and partitions the machines and fills their disks. It fails if an acknowledged write is
+ * kills, freezes and partitions the machines and fills their disks. On RocksDB, it also flips bits. It fails if an acknowledged write is
  * missing at the end. Needs root on Linux. All processes, mounts and network devices disappear when it exits.
  */
 const FAULT_MS_MAX = 8_000;
@@ -68,7 +68,7 @@ async function run(): Promise<void> {
   const endMs = performance.now() + seconds * 1_000;
   while ((performance.now() < endMs || faults.injected < KINDS.length) && sets.violations.length === 0) {
     await sleep(random() * CALM_MS_MAX);
-    const { description, undo } = faults.inject();
+    const { description, undo } = await faults.inject();
     await sleep(faults.injected % 5 === 0 ? LONG_FAULT_MS : 1_000 + random() * FAULT_MS_MAX);
     undo();
     const secondsLeft = Math.max(0, Math.round((endMs - performance.now()) / 1_000));
@@ -81,6 +81,10 @@ async function run(): Promise<void> {
     violations.push('too few writes were acknowledged for the run to be meaningful');
   const faultSummary = [...faults.counts].map(([kind, count]) => `${count} ${kind}`).join(', ');
   process.stdout.write(`Seed ${seed}: ${sets.succeeded} acknowledged writes; ${faultSummary}\n`);
+  if (faults.counts.has('bit flipped'))
+    process.stdout.write(
+      `${pods.count('store_salvaged')} stores were salvaged, and ${pods.count('store_set_aside')} set aside.\n`,
+    );
   if (violations.length > 0) {
     process.stderr.write(`${violations.join('\n')}\nThe logs are in ${directory}\n`);
     process.exit(1);

@@ -1,7 +1,7 @@
 import { execFileSync, spawnSync } from 'node:child_process';
 import { hash } from 'node:crypto';
-import { existsSync, mkdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
-import { join } from 'node:path';
+import { existsSync, globSync, mkdirSync, readFileSync, rmSync, statSync, writeFileSync } from 'node:fs';
+import { basename, join } from 'node:path';
 import { Child, type ChildSpec } from '@circlet/cluster/child.ts';
 import { findNatsServer, NATS_SERVER_MISSING, natsAuthorization } from '@circlet/cluster/nats-server.ts';
 import { newSecrets } from '@circlet/shared/adapters/secrets.ts';
@@ -18,6 +18,8 @@ const ROOT = join(import.meta.dirname, '../..');
 /** The size of each disk, small enough to fill quickly. */
 const DISK_MIB = 192;
 const STOP_MS = 20_000;
+/** A node has met the damage, or lacks the room to salvage its store. */
+const EXITS_AFTER_DAMAGE: readonly (number | null)[] = [70, 78];
 const BUG_LOG_LINE =
   /^.*"(?:event_dropped|http_handler_failed|message_unsendable|identity_clone|row_lost|hint_lost)".*$/gm;
 export const TOKEN = 'chaos';
@@ -31,6 +33,8 @@ export class Pods {
   private readonly directory: string;
   private readonly children = new Map<string, Child>();
   private readonly killed = new Set<Child>();
+  /** The nodes on which a bit was flipped. They exit when they find it, and may lose hints. */
+  private readonly flipped = new Set<string>();
   private readonly died: string[] = [];
   private readonly specs: ReadonlyMap<string, ChildSpec>;
 
@@ -80,19 +84,53 @@ export class Pods {
     return `http://${this.machines.address(coordinator)}:8080`;
   }
 
+  /** Does nothing if the pod has been restarted meanwhile. */
   start(name: string): void {
+    const before = this.children.get(name);
+    if (before?.hasExited === false && !this.killed.has(before)) return;
     const child = new Child(must(this.specs.get(name), name), () => {
-      if (!this.killed.has(child)) this.died.push(name);
+      if (this.killed.has(child)) return;
+      if (this.flipped.has(name) && EXITS_AFTER_DAMAGE.includes(child.exitCode)) this.start(name);
+      else this.died.push(name);
     });
     this.children.set(name, child);
   }
 
   /** Unexpected exits and logged bugs, which no injected fault can explain. */
   get violations(): readonly string[] {
-    const bugs = [...this.specs.values()].flatMap(
-      ({ logFile }) => readFileSync(logFile, 'utf8').match(BUG_LOG_LINE) ?? [],
+    const bugs = [...this.specs.values()].flatMap(({ name, logFile }) =>
+      (readFileSync(logFile, 'utf8').match(BUG_LOG_LINE) ?? []).filter(
+        (line) => !(this.flipped.has(name) && line.includes('hint_lost')),
+      ),
     );
     return [...this.died.map((name) => `${name} exited unexpectedly`), ...bugs];
+  }
+
+  /** Returns how often the pods have logged an event. */
+  count(event: string): number {
+    const logs = [...this.specs.values()].map(({ logFile }) => readFileSync(logFile, 'utf8'));
+    return logs.join('').split(`"msg":"${event}"`).length - 1;
+  }
+
+  /** Stops a node on RocksDB, flips a random bit of its table files, and starts it. Returns where the bit is. */
+  async flipBit(name: string, random: () => number): Promise<string> {
+    const child = must(this.children.get(name), name);
+    this.killed.add(child);
+    await child.stop(STOP_MS);
+    this.flipped.add(name);
+    const files = globSync(join(this.disk(name), 'store/store.rocksdb/*.sst'));
+    let at = Math.floor(random() * files.reduce((sum, file) => sum + statSync(file).size, 0));
+    let where = 'nowhere';
+    for (const file of files) {
+      const bytes = readFileSync(file);
+      if (at >= 0 && at < bytes.length) {
+        writeFileSync(file, bytes.with(at, bytes.readUInt8(at) ^ (1 << Math.floor(random() * 8))));
+        where = `${basename(file)} at ${at} of ${bytes.length}`;
+      }
+      at -= bytes.length;
+    }
+    this.start(name);
+    return where;
   }
 
   signal(name: string, signal: NodeJS.Signals): void {
