@@ -8,6 +8,8 @@ const LEAST_KIB = 8 * MIB;
 const REST_KIB = 384 * MIB;
 /** An engine keeps a header beside each page, and the allocator adds its own. */
 const OVERHEAD = 1.1;
+/** RocksDB does not count the indexes that it is building, nor what the allocator keeps of earlier ones. */
+const INDEX_OVERHEAD = 1.2;
 /** A compaction has the indexes of both its input and its output for a while. */
 const LOW_MEMORY = { afterSeconds: 60, everySeconds: 3_600 };
 
@@ -58,7 +60,7 @@ export function shrinkingCache(
 ): (indexKiB: number) => number {
   let lowSeconds = 0;
   return (indexKiB) => {
-    const spareKiB = limitKiB - REST_KIB - buffersKiB - OVERHEAD * indexKiB;
+    const spareKiB = limitKiB - REST_KIB - buffersKiB - INDEX_OVERHEAD * indexKiB;
     // A limit that is too low for an empty store has had its warning at the start.
     lowSeconds = spareKiB < LEAST_KIB && indexKiB > LEAST_KIB ? lowSeconds + 1 : 0;
     if (lowSeconds % LOW_MEMORY.everySeconds === LOW_MEMORY.afterSeconds) {

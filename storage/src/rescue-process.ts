@@ -1,5 +1,6 @@
 import { writeSync } from 'node:fs';
 import { join } from 'node:path';
+import { Worker } from 'node:worker_threads';
 import { fileErrorText } from '@circlet/shared/adapters/file-errors.ts';
 import type { LogEvent } from '@circlet/shared/host/machine.ts';
 import { engineFor } from './engines/data-directory.ts';
@@ -11,8 +12,11 @@ export type RescueReport =
   | { readonly share: number }
   | { readonly failure: string };
 
-/** Fails once the node has gone, which ends this process too. */
 const report = (line: RescueReport): void => void writeSync(1, `${JSON.stringify(line)}\n`);
+
+// If the node is killed, this process must release the store for the node's next start, even while its thread is blocked.
+const WATCHDOG = `setInterval(() => process.ppid === ${process.ppid} || process.kill(process.pid, 'SIGKILL'), 50)`;
+new Worker(WATCHDOG, { eval: true }).unref();
 
 const [dataDir = '', name = '', damage = ''] = process.argv.slice(2);
 try {
