@@ -11,7 +11,6 @@ import type { App } from '@circlet/coordinator/http/mount.ts';
 import { CoordinatorPod } from '@circlet/coordinator/pod.ts';
 import { type ApiOptions, serveAdmin, serveApi } from '@circlet/coordinator/serve.ts';
 import { DEFAULT_ENGINE } from '@circlet/storage/engines/data-directory.ts';
-import { openDespiteDamage } from '@circlet/storage/engines/durable/damage.ts';
 import type { OpenEngine } from '@circlet/storage/engines/engine.ts';
 import { memoryEngine } from '@circlet/storage/engines/memory.ts';
 import { isHealthy } from '@circlet/otel/health-server.ts';
@@ -212,6 +211,7 @@ async function until(condition: string, isDone: () => boolean): Promise<void> {
 async function enginesIn(dataDir: string | undefined): Promise<(name: string) => OpenEngine> {
   if (dataDir === undefined) return memoryEngine;
   const engine = await DEFAULT_ENGINE.load();
+  const { openDespiteDamage } = await import('@circlet/storage/engines/durable/damage.ts');
   return (name) => (log) => {
     const open = () => engine.forNode({ dataDir: join(dataDir, name), cacheKiB: 32 * 1024 })(log);
     const path = join(dataDir, name, DEFAULT_ENGINE.files.name);

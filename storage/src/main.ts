@@ -29,7 +29,6 @@ import { tuneHeap } from './heap.ts';
 import { ignoredAtStart, topologyWarnings } from './ignored-settings.ts';
 import { storageOptions } from './options.ts';
 import { StoragePod, type StoragePodOptions } from './pod.ts';
-import { startDespiteDamage } from './rescue.ts';
 import { VERSION } from './version.ts';
 import { keepEvents } from './saved-events.ts';
 
@@ -179,10 +178,11 @@ async function main(): Promise<void> {
       metricsHostCheck(options),
     ));
   const startPod = () => new StoragePod(podOptions);
+  // A rescue takes the store's lock, which loads a library that the memory engine does not need.
   const pod: StoragePod =
     durable === undefined
       ? startPod()
-      : await startDespiteDamage(durable, options.dataDir, startPod, {
+      : await (await import('./rescue.ts')).startDespiteDamage(durable, options.dataDir, startPod, {
           log,
           onBegin: serveProbes,
           onProgress: (percent) => {
