@@ -1172,6 +1172,18 @@ export const MUTANTS: readonly Mutant[] = [
     from: 'store.scanKeys(from, end, count, order.reverse);',
     to: 'store.scanKeys(from, end, count);',
   },
+  {
+    name: 'listing-ends-at-stop',
+    breaks: 'listing: an owner that has paused among deleted keys reports that no more follow',
+    file: 'storage/src/core/replica/listing.ts',
+    from: '(stop ?? order.last)',
+    to: 'order.last',
+    killedBy: {
+      file: 'simulator/src/scenarios/api/listing-ranges.test.ts',
+      title:
+        'every listing equals a sorted model, with deleted and expired keys, a stale owner and a dead one',
+    },
+  },
   // ---- expiry ----
   {
     name: 'expired-shown',

@@ -46,6 +46,18 @@ describe('reap rounds (rule 8)', () => {
     expect(story.found(story.get('p', { r: 3 }))).toMatchObject({ values: [], tombstones: 0 });
   });
 
+  it('rounds go on although a scan of the hints ends among delivered ones', () => {
+    const story = reapingCluster(1, { deletesPerScan: 1 });
+    story.world.crash(story.A);
+    story.settle(5_000);
+    story.written(story.remove('q', { context: story.written(story.put('p', 'X')) }));
+    story.settle();
+    expect(story.hints()).toBe(1);
+    story.world.restart(story.A);
+    story.world.run(2 * ROUND_MS);
+    expect(rows(story)).toEqual([0, 0, 0, 0]);
+  });
+
   it('a reaped key that is written again keeps its new value when old frames and an old disk return', () => {
     const story = reapingCluster(2);
     const { world, A } = story;

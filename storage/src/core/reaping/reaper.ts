@@ -306,8 +306,10 @@ export class Reaper {
       const hash = trees.hash(wholeVnode(vnode));
       if (!isEmptyHash(hash)) roots.push({ vnode, hash: fullHash(hash) });
     }
-    const { entries: hints, isAll } = this.options.store.scanWithin('hints', undefined, HINTS_MAX);
-    if (!isAll) return undefined;
+    const { store } = this.options;
+    const { entries: hints, isAll } = store.scanWithin('hints', undefined, HINTS_MAX);
+    // A scan can end among delivered hints, although it has found all that are left.
+    if (!isAll && hints.length < store.count('hints')) return undefined;
     const hinted = new Set(hints.map(({ at }) => rangeOf(at.prefix, 0, ring.vnodes).vnode));
     return { roots, hinted: [...hinted] };
   }
