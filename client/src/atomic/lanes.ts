@@ -1,5 +1,8 @@
+import { CircletError } from '../errors.ts';
+import { abortable } from '../transport/abort.ts';
 import { KeyLimit } from '../writes/key-limit.ts';
 import { KeyQueue, type Share } from '../writes/key-queue.ts';
+import type { IncrementOptions } from './types.ts';
 
 /** Each write in flight needs its own writer id, and a key keeps the receipts of only 5,120 writers. */
 const WRITERS_MAX = 8;
@@ -10,6 +13,15 @@ export interface Increment {
   /** The same for all increments of one counter in a value. */
   readonly field: string;
   readonly by: number;
+  /** It has a `min` or a `max`, so earlier increments can decide whether it succeeds. */
+  readonly isBounded: boolean;
+}
+
+export function incrementOf(
+  by: number,
+  { path, min, max }: Pick<IncrementOptions, 'path' | 'min' | 'max'>,
+): Increment {
+  return { field: String(path ?? ''), by, isBounded: (min ?? max) !== undefined };
 }
 
 /** Orders a client's writes of each atomic key, and limits how many of them are in flight. */
@@ -39,8 +51,23 @@ export class Lanes {
     signal: AbortSignal | undefined,
     task: () => Promise<T>,
   ): Promise<T> {
-    const shared = new Map([[path, shareOf('plain', [increment])]]);
-    return this.#queue.run([path], signal, () => this.#writers.run(path, signal, task), shared);
+    const send = (): Promise<T> => this.#writers.run(path, signal, task);
+    const sendAgainIfEarly = async (overtaken: Promise<unknown> | undefined): Promise<T> => {
+      try {
+        return await send();
+      } catch (error) {
+        if (overtaken === undefined || !(error instanceof CircletError) || error.code !== 'out_of_range')
+          throw error;
+        await abortable(overtaken, signal);
+        return await send();
+      }
+    };
+    return this.#queue.run(
+      [path],
+      signal,
+      sendAgainIfEarly,
+      new Map([[path, shareOf('plain', [increment])]]),
+    );
   }
 
   /**
@@ -66,16 +93,23 @@ export class Lanes {
 }
 
 /**
- * A transaction's increment keeps its order with those that move the same counter in another direction, because a debit
- * must not overtake the credit that covers it. Plain increments overlap with each other in any direction.
+ * An increment with a bound comes after the earlier ones that move its counter in another direction, so that a debit cannot
+ * fail for overtaking the credit that covers it. Among plain increments, it waits only if it is refused. A semaphore has
+ * bounds both ways, and would otherwise send one request at a time.
  */
 function shareOf(call: 'plain' | 'transaction', increments: readonly Increment[]): Share {
-  const rivals = call === 'plain' ? ['transaction'] : ['plain', 'transaction'];
+  const opposites = increments
+    .filter(({ isBounded }) => isBounded)
+    .flatMap(({ field, by }) =>
+      [-1, 0, 1].filter((sign) => sign !== Math.sign(by)).map((sign) => `${sign} ${field}`),
+    );
+  const [plain, ofTransactions] = [
+    opposites.map((each) => `plain ${each}`),
+    opposites.map((each) => `transaction ${each}`),
+  ];
   return {
     kinds: increments.map(({ field, by }) => `${call} ${Math.sign(by)} ${field}`),
-    follows: increments.flatMap(({ field, by }) => {
-      const otherSigns = [-1, 0, 1].filter((sign) => sign !== Math.sign(by));
-      return otherSigns.flatMap((sign) => rivals.map((rival) => `${rival} ${sign} ${field}`));
-    }),
+    follows: call === 'plain' ? ofTransactions : [...plain, ...ofTransactions],
+    overtakes: call === 'plain' ? plain : [],
   };
 }

@@ -74,7 +74,7 @@ describe('transactions that only increment a key', () => {
     expect(names).toEqual([['a', 'b'], ['PUT'], ['c', 'd'], ['d']]);
   });
 
-  it('keep their order with increments in another direction', async () => {
+  it('wait for earlier increments in another direction only if they have a bound', async () => {
     const { client, keys, order, rounds } = setUp();
     const add = (id: string, by: number) =>
       client.transaction().create(keys, id, 1).increment(keys, 'tea', by);
@@ -84,11 +84,11 @@ describe('transactions that only increment a key', () => {
     void order('d', 'tea').commit();
     void keys.increment('tea', 1);
     void order('e', 'tea').commit();
-    void add('zero', 0).commit();
-    void add('both', 1).increment(keys, 'tea', -1).commit();
-    void keys.increment('tea', -1);
-    const names = (await rounds()).map((round) => round.map(nameOf).join());
-    expect(names).toEqual(['a,b', 'c,d', 'PATCH', 'e', 'zero', 'both', 'PATCH']);
+    void add('credit', 1).commit();
+    void add('debit', -1).commit();
+    void keys.increment('tea', 1, { max: 9 });
+    const names = (await rounds()).map((round) => round.map(nameOf).toSorted().join());
+    expect(names).toEqual(['PATCH,a,b,credit,debit', 'c,d,e', 'PATCH']);
   });
 
   it('have a direction for each field', async () => {
@@ -98,7 +98,7 @@ describe('transactions that only increment a key', () => {
         .increment(keys, 'tea', -1, { path: 'left' })
         .increment(keys, 'tea', 1, { path: 'sold' })
         .commit();
-    void keys.increment('tea', 1, { path: ['left'] });
+    void keys.increment('tea', 1, { path: ['left'], max: 9 });
     expect(await sizes()).toEqual([5, 1]);
   });
 
@@ -156,4 +156,33 @@ describe('a transaction runs between the earlier and the later increments of a k
     const names = (await rounds()).map((round) => round.map(nameOf));
     expect(names).toEqual([['earlier'], ['between'], ['later']]);
   });
+});
+
+it.each([
+  ['succeeds once the credit before it has arrived', -5, ['5', '-5', '-5'], 0],
+  ['fails if that credit does not cover it', -6, ['5', '-6', '-6'], 'out_of_range'],
+])('a plain debit that has overtaken a plain credit %s', async (_, debit, expected, result) => {
+  let counter = 0;
+  const sent: string[] = [];
+  const refused = Promise.withResolvers<void>();
+  const send = async ({ body }: TransportRequest) => {
+    const [{ by, min }] = JSON.parse(textOf(body as Uint8Array)).operations;
+    sent.push(String(by));
+    if (by > 0) await refused.promise.then(() => setImmediate());
+    if (counter + by < min) {
+      refused.resolve();
+      const problem = { type: 'urn:circlet:problem:out_of_range', code: 'out_of_range', status: 409 };
+      return {
+        status: 409,
+        headers: { 'content-type': 'application/problem+json' },
+        body: Buffer.from(JSON.stringify(problem)),
+      };
+    }
+    counter += by;
+    return { ...RESPONSE, body: Buffer.from(JSON.stringify({ counter })) };
+  };
+  const keys = connect({ url: 'http://coordinator.invalid', transport: { send } }).atomic<number>('b');
+  void keys.increment('cash', 5);
+  expect(await keys.increment('cash', debit, { min: 0 }).catch(({ code }) => code)).toBe(result);
+  expect(sent).toEqual(expected);
 });

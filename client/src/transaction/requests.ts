@@ -28,7 +28,7 @@ export const COMMITTED: Shape = {
   results: [{ 'counter?': 'number' }],
 };
 
-/** Sends a transaction after the client's earlier writes of its keys, except that increments in one direction overlap. */
+/** Sends a transaction after the client's earlier writes of its keys, except that increments overlap (`lanes.ts`). */
 export async function commit(
   { http, lanes, raw }: AtomicParts,
   operations: readonly Operation[],

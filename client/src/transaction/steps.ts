@@ -1,4 +1,5 @@
 import { sources } from '../atomic/handle.ts';
+import { incrementOf } from '../atomic/lanes.ts';
 import { Lease } from '../atomic/lease.ts';
 import type { Entry, IncrementOptions, Lock, Version } from '../atomic/types.ts';
 import { invalidParameter } from '../errors.ts';
@@ -86,7 +87,7 @@ export class Steps implements TransactionSteps {
         );
       const fields = typeof path === 'string' ? [path] : path;
       const patch = this.#patch(target, [{ op: 'increment', path: fields, by, min, max }], ttl);
-      this.#plan.write({ ...patch, increments: [{ field: String(path ?? ''), by }] });
+      this.#plan.write({ ...patch, increments: [incrementOf(by, { path, min, max })] });
     });
   }
 

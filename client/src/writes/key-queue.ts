@@ -16,6 +16,8 @@ export interface Share {
   readonly kinds: readonly string[];
   /** It still waits for the earlier tasks of these kinds. */
   readonly follows: readonly string[];
+  /** If it overlaps with earlier tasks of these kinds, it is passed a promise of their end. */
+  readonly overtakes: readonly string[];
 }
 
 /** Runs the tasks of each key in the order of their calls. A key takes memory only while it has tasks. */
@@ -29,14 +31,19 @@ export class KeyQueue {
   async run<T>(
     keys: readonly string[],
     signal: AbortSignal | undefined,
-    task: () => Promise<T>,
+    task: (overtaken: Promise<unknown> | undefined) => Promise<T>,
     shared?: ReadonlyMap<string, Share>,
   ): Promise<T> {
     const places = keys.map((key) => ({ key, line: this.#join(key), share: shared?.get(key) }));
     const predecessors = Promise.all(
       new Set(places.flatMap(({ line, share }) => predecessorsIn(line, share))),
     );
-    const result = abortable(predecessors, signal).then(task);
+    const overtaken = places.flatMap(
+      ({ line, share }) => share?.overtakes.flatMap((kind) => line.kinds.get(kind) ?? []) ?? [],
+    );
+    const result = abortable(predecessors, signal).then(() =>
+      task(overtaken.length > 0 ? Promise.all(overtaken) : undefined),
+    );
     // An aborted task ends early, but its successors must still wait for its predecessors.
     const ended = Promise.allSettled([predecessors, result]).then(() => this.#leave(places));
     for (const { line, share } of places) {
