@@ -370,3 +370,23 @@ func TestAContextOfItsOwnLeavesTimeForAFallback(t *testing.T) {
 	expect(t, codeOf(err), "unreachable")
 	expect(t, job.Err(), nil)
 }
+
+func TestTheLastTokenStaysWhileItsFileIsEmpty(t *testing.T) {
+	file := t.TempDir() + "/secret"
+	t.Setenv("CIRCLET_TOKEN_FILE", file)
+	var sent []string
+	keys := circlet.NewAtomic[int](through(func(r *http.Request) (*http.Response, error) {
+		sent = append(sent, r.Header.Get("Authorization"))
+		return forward(r)
+	}), t.Name())
+	short, cancel := context.WithTimeout(ctx, 200*time.Millisecond)
+	defer cancel()
+	_, err := keys.GetEntry(short, "k")
+	expect(t, errors.Is(err, os.ErrNotExist), true)
+	expect(t, strings.Contains(err.Error(), "secret"), false)
+	for _, content := range []string{"old", "", "new\n"} {
+		must(0, os.WriteFile(file, []byte(content), 0o600))
+		must(keys.GetEntry(ctx, "k"))
+	}
+	expect(t, sent, []string{"Bearer old", "Bearer old", "Bearer new"})
+}

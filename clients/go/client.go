@@ -51,6 +51,7 @@ type Client struct {
 	gates     gates
 	room      waitingRoom
 	turns     turns
+	lastToken atomic.Value // From CIRCLET_TOKEN_FILE.
 	warnedIn  atomic.Int64 // The minute of the last warning.
 }
 
@@ -117,10 +118,22 @@ func (c *Client) token(ctx context.Context) (string, error) {
 		return c.config.TokenFunc(ctx)
 	}
 	if file := os.Getenv("CIRCLET_TOKEN_FILE"); file != "" && c.config.Token == "" {
-		token, err := os.ReadFile(file)
-		return string(token), err
+		return c.tokenIn(file)
 	}
 	return cmp.Or(c.config.Token, os.Getenv("CIRCLET_TOKEN")), nil
+}
+
+// tokenIn returns the last token while the file is empty, as `COMMAND > FILE` leaves it for a moment.
+func (c *Client) tokenIn(file string) (string, error) {
+	content, err := os.ReadFile(file)
+	if unreadable := (*os.PathError)(nil); errors.As(err, &unreadable) {
+		unreadable.Path = "$CIRCLET_TOKEN_FILE" // It may hold the token itself by mistake.
+	}
+	if token := strings.TrimSpace(string(content)); token != "" {
+		c.lastToken.Store(token)
+	}
+	token, _ := c.lastToken.Load().(string)
+	return token, err
 }
 
 // fields are query parameters or headers. Empty ones are left out.

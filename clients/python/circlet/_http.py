@@ -84,9 +84,22 @@ def _traceparent_of_opentelemetry() -> str | None:
     return f"00-{span.trace_id:032x}-{span.span_id:016x}-{span.trace_flags:02x}"
 
 
-def _token_from_environment() -> str:
-    file = os.environ.get("CIRCLET_TOKEN_FILE")
-    return Path(file).read_text() if file else os.environ.get("CIRCLET_TOKEN", "")
+class _EnvironmentToken:
+    """Reads the file for each attempt. `COMMAND > FILE` empties it for a moment, so the last token stays."""
+
+    def __init__(self) -> None:
+        self._last = ""
+
+    def __call__(self) -> str:
+        file = os.environ.get("CIRCLET_TOKEN_FILE")
+        if not file:
+            return os.environ.get("CIRCLET_TOKEN", "")
+        try:
+            self._last = Path(file).read_text().strip() or self._last
+        except OSError as error:
+            # The error quotes the variable, which may hold the token itself by mistake.
+            raise OSError(error.errno, f"{error.strerror}: CIRCLET_TOKEN_FILE") from None
+        return self._last
 
 
 class Http:
@@ -110,7 +123,7 @@ class Http:
         self.closings = 0
         """A watch or a wait for a lock ends when this grows."""
         self._deadline, self._quiet_until = deadline, 0.0
-        self._token = _token_from_environment if token is None else token
+        self._token = _EnvironmentToken() if token is None else token
         self._traceparent = traceparent or _traceparent_of_opentelemetry
         self._ca_file = ca_file
         self._tls = self._new_tls()

@@ -9,6 +9,8 @@ import uuid
 from collections.abc import Iterator
 from contextlib import contextmanager
 from functools import partial
+from pathlib import Path
+from tempfile import TemporaryDirectory
 from typing import Any, cast
 from unittest.mock import patch
 
@@ -41,6 +43,19 @@ class WithBucket(unittest.TestCase):
 
 
 class Calls(WithBucket):
+    def test_the_last_token_stays_while_its_file_is_empty(self) -> None:
+        file = Path(self.enterContext(TemporaryDirectory()), "secret")
+        self.enterContext(patch.dict("os.environ", CIRCLET_TOKEN_FILE=str(file)))
+        with Circlet(deadline=0.2) as hasty, self.assertRaises(CircletError) as failure:
+            hasty.atomic(self.name).get("k")
+        self.assertEqual(failure.exception.code, "token_failed")
+        self.assertNotIn("secret", str(failure.exception.__cause__))
+        with requests() as seen:
+            for content in ["old", "", "new\n"]:
+                file.write_text(content)
+                self.keys.get("k")
+        self.assertEqual([each.headers["authorization"][7:] for each in seen], ["old", "old", "new"])
+
     def test_put_if_returns_an_entry_that_the_next_write_can_expect(self) -> None:
         first = self.keys.put_if("k", None, 1, ttl=600)
         assert first
