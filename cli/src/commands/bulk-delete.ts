@@ -52,7 +52,7 @@ class BulkDelete {
     this.#options = options;
     // One replica may have missed a write, and its key would then survive.
     this.#client = clientFrom({ ...options, r: options.r ?? 'quorum' });
-    this.#reader = new PageReader(this.#client, options.retryFor);
+    this.#reader = new PageReader(this.#client, options);
   }
 
   async run(): Promise<ExitCode> {

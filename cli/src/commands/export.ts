@@ -21,7 +21,7 @@ import { isGrantedLock, leftOutLocks } from '../support/locks.ts';
 import { checkedBucket } from '../support/name-checks.ts';
 import { withRetry } from '../support/with-retry.ts';
 import { PageReader } from '../support/page-reader.ts';
-import { addPagesOptions, eachPage, exitFor, type PagesOptions } from '../support/pages.ts';
+import { addPagesOptions, hasteOf, eachPage, exitFor, type PagesOptions } from '../support/pages.ts';
 
 type KeyedObject = Pick<KeyPage['objects'][number], 'key' | 'siblings' | 'omitted' | 'revision'>;
 
@@ -67,7 +67,7 @@ export function addExport(program: Command): void {
     .option('--no-atomic', 'export only the ordinary keys');
   addPagesOptions(command);
   command.action(async (bucket: string | undefined) => {
-    const options = command.optsWithGlobals<Options>();
+    const options = { ...command.optsWithGlobals<Options>(), ...hasteOf(command) };
     if (bucket === undefined && options.all !== true)
       throw usageFailure("missing required argument 'bucket'. Give a bucket, or --all.");
     if (bucket !== undefined && options.all === true)
@@ -88,9 +88,9 @@ export function addExport(program: Command): void {
 
 function clusterSource(options: Options): Source {
   const client = clientFrom({ ...options, r: options.r ?? 'quorum' });
-  const reader = new PageReader(client, options.retryFor);
+  const reader = new PageReader(client, options);
   return {
-    catalog: () => catalogOf(client, options.retryFor),
+    catalog: () => catalogOf(client, reader),
     async keys(bucket, isAtomic, write) {
       if (isAtomic) return await eachAtomicPage(reader, bucket, options, ({ objects }) => write(objects));
       return await eachPage(reader, bucket, options, true, async ({ objects }) => {

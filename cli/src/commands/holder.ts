@@ -7,7 +7,7 @@ import { printableJson } from '../output/human.ts';
 import { forStdout, sayError, stdoutIsClosed, writeData } from '../output/terminal.ts';
 import { checkedName } from '../support/name-checks.ts';
 import { type GlobalOptions, URL_DEFAULT } from '../support/settings.ts';
-import { tokenFrom } from '../support/token-source.ts';
+import { credentialsFrom } from '../support/token-source.ts';
 
 interface Options extends GlobalOptions {
   readonly watch?: true;
@@ -31,7 +31,7 @@ export function addHolder(program: Command): void {
 
 async function printHolder(bucket: string, key: string, options: Options): Promise<ExitCode> {
   const { url = URL_DEFAULT, timeout: timeoutMs, watch, o } = options;
-  const locks = connect({ url, timeoutMs, token: tokenFrom(options), retry: false }).atomic(bucket);
+  const locks = connect({ url, timeoutMs, ...credentialsFrom(options), retry: false }).atomic(bucket);
   const print = (holder: LockHolder | undefined) =>
     writeData(`${o === 'json' ? jsonOf(bucket, key, holder) : textOf(holder)}\n`);
   if (watch) {

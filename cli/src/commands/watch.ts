@@ -19,7 +19,7 @@ import { bufferOf, onlyValue } from '../support/client-results.ts';
 import { checkedBucket, checkedName } from '../support/name-checks.ts';
 import { mentionOtherKey, mentionOtherKeys } from '../support/other-kind.ts';
 import { addRetryOption, type GlobalOptions, URL_DEFAULT } from '../support/settings.ts';
-import { tokenFrom } from '../support/token-source.ts';
+import { credentialsFrom } from '../support/token-source.ts';
 import { withRetry } from '../support/with-retry.ts';
 import { documentOf } from './get.ts';
 
@@ -66,7 +66,7 @@ async function watch(bucket: string, key: string | undefined, options: Options):
   const { raw } = connect({
     url: options.url ?? URL_DEFAULT,
     timeoutMs: options.timeout,
-    token: tokenFrom(options),
+    ...credentialsFrom(options),
     retry: false,
   });
   const mentionOtherKind = (): Promise<void> =>

@@ -7,7 +7,7 @@ import { jsonOf } from '@circlet/client/responses.ts';
 import type { Shape } from '@circlet/client/shape.ts';
 import { repeat } from '@circlet/client/transport/retry.ts';
 import type { GlobalOptions } from './settings.ts';
-import { tokenFrom } from './token-source.ts';
+import { credentialsFrom } from './token-source.ts';
 
 /** The options of commands that use the admin listener. */
 export interface AdminOptions extends GlobalOptions {
@@ -77,10 +77,10 @@ const CLUSTER_BACKUP: Shape = { name: 'string', nodes: 'number', missing: ['stri
 export class AdminClient {
   readonly #raw: RawClient;
 
-  constructor(options: AdminOptions, token = tokenFrom(options)) {
+  constructor(options: AdminOptions, credentials = credentialsFrom(options)) {
     this.#raw = connect({
       url: options.admin,
-      token,
+      ...credentials,
       timeoutMs: TIMEOUT_MS,
       retry: false,
     }).raw;

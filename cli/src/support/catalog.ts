@@ -2,7 +2,7 @@ import type { BucketInfo, RawClient } from '@circlet/client/index.ts';
 import { EXIT } from '../output/exit-codes.ts';
 import { explaining, Failure } from '../output/failure.ts';
 import { grantedBuckets } from './grants.ts';
-import { withRetry } from './with-retry.ts';
+import type { PageReader } from './page-reader.ts';
 
 /** All buckets of a cluster or a backup. */
 export interface Catalog {
@@ -12,9 +12,9 @@ export interface Catalog {
 }
 
 /** Fails rather than return a catalog that may lack a bucket. */
-export async function catalogOf(client: RawClient, retryForMs: number): Promise<Catalog> {
+export async function catalogOf(client: RawClient, reader: PageReader): Promise<Catalog> {
   const read = <T>(call: () => Promise<T>): Promise<T> =>
-    explaining('list the buckets', withRetry(call, retryForMs));
+    explaining('list the buckets', reader.retrying(call));
   const granted = await read(() => grantedBuckets(client));
   if (!granted('list').includes('*') || !granted('read').includes('*')) {
     throw new Failure(

@@ -31,3 +31,35 @@ test('an export that has used up --retry-for on one page does not wait for the n
   expect((await callCli(['export', bucket, '--retry-for', '300ms', '--url', proxy.url])).code).toBe(5);
   expect(proxy.seen.filter(({ path }) => path.startsWith('/v1/atomic'))).toHaveLength(1);
 });
+
+/** An outage that ends after the few seconds for which a command waits without `--retry-for`. */
+function outageAfter(pages: number) {
+  const endsMs = performance.now() + 4_000;
+  proxy.fault = ({ path }) => {
+    if (!path.startsWith('/v1/kv') || pages-- > 0) return undefined;
+    return performance.now() < endsMs ? incomplete : undefined;
+  };
+}
+
+test.each([
+  ['ls', 5],
+  ['export', 5],
+  ['ls --retry-for 30s', 0],
+])(
+  '%s says what it waits for, and ends with %i if its first page is in an outage',
+  async (command, expected) => {
+    outageAfter(0);
+    const { code, stderr } = await callCli([...command.split(' '), bucket, '--url', proxy.url]);
+    expect([code, stderr]).toEqual([
+      expected,
+      expect.stringContaining('waiting for the owners of some keys'),
+    ]);
+  },
+);
+
+test('an export that has read a page waits an outage out', async () => {
+  outageAfter(1);
+  await callCli(['put', `${bucket}-next`, 'ada', 'v', '--url', cluster.url]);
+  const { code, stderr } = await callCli(['export', '--all', '--url', proxy.url]);
+  expect([code, stderr]).toEqual([0, expect.stringContaining('waiting for')]);
+});

@@ -7,12 +7,11 @@ import { plural } from '../output/human.ts';
 import type { AtomicOption } from './atomic-option.ts';
 import { addRetryOption, type GlobalOptions, type QuorumOptions } from './settings.ts';
 import { sayWarning, stdoutIsClosed } from '../output/terminal.ts';
-import type { PageReader } from './page-reader.ts';
+import type { PageReader, Patience } from './page-reader.ts';
 
 /** The options of `ls` and `export`, which both page through a bucket. */
-export interface PagesOptions extends GlobalOptions, Pick<QuorumOptions, 'r'>, AtomicOption {
+export interface PagesOptions extends GlobalOptions, Pick<QuorumOptions, 'r'>, AtomicOption, Patience {
   readonly prefix?: string;
-  readonly retryFor: number;
 }
 
 /** What only `ls` can ask for. `limit` is the total. */
@@ -25,6 +24,10 @@ export function addPagesOptions(command: Command): void {
       new Option('--r <n>', 'owners to query for each key (default: quorum)').argParser((text) => text),
     );
   addRetryOption(command, '30s');
+}
+
+export function hasteOf(command: Command): Pick<Patience, 'isHasty'> {
+  return { isHasty: command.getOptionValueSource('retryFor') === 'default' };
 }
 
 /**

@@ -4,7 +4,7 @@ import { type Command, InvalidArgumentError, Option } from 'commander';
 import { parseDuration } from '../output/duration.ts';
 import { usageFailure } from '../output/failure.ts';
 import { sayWarning } from '../output/terminal.ts';
-import { tokenFrom } from './token-source.ts';
+import { credentialsFrom } from './token-source.ts';
 
 /** Declares, parses and validates the options that commands share. */
 export type Format = 'table' | 'json';
@@ -27,21 +27,27 @@ const NO_ADMIN =
   'name it with --admin or CIRCLET_ADMIN.';
 const EVERY_MS_MIN = 50;
 
+/** An empty variable counts as unset, as in the clients. */
+function withVariable(name: string, option: Option): Option {
+  return process.env[name] === '' ? option : option.env(name);
+}
+
 export function addGlobalOptions(program: Command): void {
   program
     .addOption(
-      new Option(
-        '--url <url>',
-        `coordinator; repeat it or use commas to name several (default: ${URL_DEFAULT})`,
-      )
-        .env('CIRCLET_URL')
-        .argParser(parseUrls),
+      withVariable(
+        'CIRCLET_URL',
+        new Option(
+          '--url <url>',
+          `coordinator; repeat it or use commas to name several (default: ${URL_DEFAULT})`,
+        ),
+      ).argParser(parseUrls),
     )
     .addOption(
-      new Option(
-        '--token-file <file>',
-        'file with the bearer token (default: the token in CIRCLET_TOKEN)',
-      ).env('CIRCLET_TOKEN_FILE'),
+      withVariable(
+        'CIRCLET_TOKEN_FILE',
+        new Option('--token-file <file>', 'file with the bearer token (default: the token in CIRCLET_TOKEN)'),
+      ),
     )
     .addOption(
       new Option(
@@ -88,8 +94,7 @@ export function addRetryOption(command: Command, defaultText: string): void {
 
 export function addAdminOption(command: Command): void {
   command.addOption(
-    new Option('--admin <url>', 'admin listener of a coordinator')
-      .env('CIRCLET_ADMIN')
+    withVariable('CIRCLET_ADMIN', new Option('--admin <url>', 'admin listener of a coordinator'))
       .default(ADMIN_URL_DEFAULT)
       .argParser(baseOf),
   );
@@ -112,7 +117,7 @@ export function clientFrom(options: GlobalOptions & QuorumOptions): RawClient {
   return connect({
     ...callOptionsFrom(options),
     url,
-    token: tokenFrom(options),
+    ...credentialsFrom(options),
     retry: false,
     maxConnections,
   }).raw;

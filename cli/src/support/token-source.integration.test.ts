@@ -1,5 +1,6 @@
-import { execFile } from 'node:child_process';
+import { execFile, execFileSync } from 'node:child_process';
 import { writeFileSync } from 'node:fs';
+import { writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { promisify } from 'node:util';
 import { temporaryFolder } from '@circlet/shared/testing/temporary-folder.ts';
@@ -66,3 +67,40 @@ test('an import follows its token file, and keeps the last token while the file 
     'Bearer new',
   ]);
 });
+
+test('a named pipe is read again when the cluster refuses its token', async () => {
+  const pipe = join(temporaryFolder(), 'token');
+  execFileSync('mkfifo', [pipe]);
+  const put = promisify(execFile)(process.execPath, [
+    BIN,
+    'put',
+    bucket,
+    'k',
+    'v',
+    '--url',
+    proxy.url,
+    '--token-file',
+    pipe,
+  ]);
+  proxy.next(problem('unauthorized'));
+  await writeFile(pipe, 'old\n');
+  await expect.poll(() => proxy.seen, { timeout: 30_000 }).toHaveLength(1);
+  await writeFile(pipe, 'new\n');
+  await put;
+  expect(proxy.sent('PUT').map(({ headers }) => headers.authorization)).toEqual(['Bearer old', 'Bearer new']);
+});
+
+test('empty variables count as unset', async () => {
+  const env = { ...process.env, CIRCLET_TOKEN_FILE: '', CIRCLET_ADMIN: '', CIRCLET_TOKEN: 'of-variable' };
+  await promisify(execFile)(process.execPath, [BIN, 'status', '--url', proxy.url], { env });
+  expect(proxy.seen[0]?.headers.authorization).toBe('Bearer of-variable');
+});
+
+test.each(['s3cret', 'ab/s3cret=', '/s3cret'])(
+  'the token %s is not printed when it is given as a path',
+  async (token) => {
+    const { code, stderr } = await callCli(['status', '--url', proxy.url, '--token-file', token]);
+    expect([code, stderr]).toEqual([1, expect.stringContaining('take a path')]);
+    expect(stderr).not.toContain('s3cret');
+  },
+);

@@ -1,21 +1,27 @@
-import { readFileSync, statSync } from 'node:fs';
+import { existsSync, readFileSync, statSync } from 'node:fs';
+import { dirname } from 'node:path';
+import type { ConnectOptions } from '@circlet/client/index.ts';
 import { Failure, fileFailure, usageFailure } from '../output/failure.ts';
 import { sayWarning } from '../output/terminal.ts';
 import { checkStdinUse } from './stdin.ts';
+import { TokenPipe } from './token-pipe.ts';
 
-export type TokenSource = string | (() => string) | undefined;
+export type Credentials = Pick<ConnectOptions, 'token' | 'transport'>;
 
-/** By path. A pipe gives its token only once, and a command can have several clients. */
-const pipedTokens = new Map<string, string>();
+/** By path. A pipe gives its token to one reader, and a command can have several clients. */
+const pipes = new Map<string, TokenPipe>();
 
-/** Returns the `token` for a client, or throws if the file holds none. An empty CIRCLET_TOKEN counts as none. */
-export function tokenFrom({ tokenFile: path }: { readonly tokenFile?: string }): TokenSource {
-  if (path === undefined) return process.env['CIRCLET_TOKEN']?.trim() || undefined;
+/** Returns the options with which a client sends the token, or throws if the file holds none. */
+export function credentialsFrom({ tokenFile: path }: { readonly tokenFile?: string }): Credentials {
+  if (path === undefined) return { token: process.env['CIRCLET_TOKEN']?.trim() || undefined };
   checkStdinUse(path, 'token');
-  const token = pipedTokens.get(path) ?? tokenIn(path);
-  if (statSync(path, { throwIfNoEntry: false })?.isFile()) return following(path, token);
-  pipedTokens.set(path, token);
-  return token;
+  const known = pipes.get(path);
+  if (known !== undefined) return known.credentials;
+  const token = tokenIn(path);
+  if (statSync(path, { throwIfNoEntry: false })?.isFile()) return { token: following(path, token) };
+  const pipe = new TokenPipe(path, token);
+  pipes.set(path, pipe);
+  return pipe.credentials;
 }
 
 /** Reads the file for each request, because a command can outlast a token. While a shell rewrites the file, it is empty. */
@@ -39,9 +45,19 @@ function tokenIn(path: string): string {
   try {
     text = readFileSync(path, 'utf8').trim();
   } catch (error) {
-    throw fileFailure(`read the token in ${path}`, error);
+    const failure = fileFailure(`read the token in ${isSurelyPath(path) ? path : 'the given file'}`, error);
+    if (isSurelyPath(path)) throw failure;
+    const advice =
+      '--token-file and CIRCLET_TOKEN_FILE take a path. The token itself goes into CIRCLET_TOKEN.';
+    throw new Failure(`${failure.message} ${advice}`, failure.exit);
   }
   if (!/^[\x21-\x7e]+$/.test(text))
     throw usageFailure(`${path} does not contain a token: expected one line without spaces.`);
   return text;
+}
+
+/** What was given as a path may be the token itself, which no message may show. A token can contain slashes. */
+function isSurelyPath(path: string): boolean {
+  const directory = dirname(path);
+  return existsSync(path) || (directory !== '.' && directory !== '/' && existsSync(directory));
 }

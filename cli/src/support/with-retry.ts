@@ -7,6 +7,9 @@ import { sayWarning } from '../output/terminal.ts';
 /** Longer waits would not relieve the cluster further, and would leave a recovered one idle. */
 const BACKOFF = new RetryPolicy({ baseDelayMs: 32, maxDelayMs: 3_200 });
 
+/** In milliseconds. It may depend on the last error. */
+type RetryTime = number | ((error: CircletError) => number);
+
 export interface RetryHooks {
   /** Ends a wait with an error that {@link isInterruption} recognises. Without it, Ctrl-C ends the process. */
   readonly signal?: AbortSignal | undefined;
@@ -18,7 +21,7 @@ export interface RetryHooks {
 /** Retries as `--retry-for` does: a new attempt may begin until `forMs` after the first, however many there were. */
 export async function withRetry<T>(
   attempt: () => Promise<T>,
-  forMs: number,
+  forMs: RetryTime,
   hooks: RetryHooks = {},
 ): Promise<T> {
   return await repeat(
@@ -31,13 +34,14 @@ export async function withRetry<T>(
 
 /** Starts the time of `--retry-for`. The result gives the wait before the next attempt, or undefined if none may begin. */
 export function retryDelays(
-  forMs: number,
+  forMs: RetryTime,
   { onRetry, isUnderWay }: RetryHooks = {},
 ): (failures: number, error: CircletError) => number | undefined {
-  const endsMs = performance.now() + forMs;
+  const beganMs = performance.now();
   return (failures, error) => {
     const waitMs =
       (isUnderWay ? pauseMsAfter(error) : (error.retryAfterMs ?? 0)) + BACKOFF.backoffMs(failures);
+    const endsMs = beganMs + (typeof forMs === 'number' ? forMs : forMs(error));
     if (performance.now() + waitMs >= endsMs) return undefined;
     onRetry?.(error);
     return waitMs;

@@ -40,7 +40,7 @@ export class Tunnel {
     );
     this.clients = {
       client: connect({ url, token: this.token, retry: false }).raw,
-      admin: new AdminClient({ admin, o: 'table' }, this.token),
+      admin: new AdminClient({ admin, o: 'table' }, { token: this.token }),
     };
     return this.clients;
   }
