@@ -1,5 +1,7 @@
-import { RocksDatabase, Transaction } from '@harperfast/rocksdb-js';
+import { RocksDatabase, Transaction, versions } from '@harperfast/rocksdb-js';
 import { DiskFull, toFailedSync, toOpenError, toStoreError } from './errors.ts';
+
+export const LIBRARY_VERSION = versions['rocksdb-js'];
 
 const MEMTABLE_BYTES = 16 * 1024 * 1024;
 /** RocksDB delays the writing thread from 3 unflushed memtables, or 20 files in level 0. */

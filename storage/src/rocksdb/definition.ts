@@ -5,6 +5,7 @@ import { DiskFull, isCorruption } from './errors.ts';
 import { ROCKSDB_FILES } from './store-files.ts';
 
 const LIBRARY = '@harperfast/rocksdb-js';
+const VERSION = manifest.dependencies[LIBRARY];
 
 export const ROCKSDB: DurableEngine = {
   name: 'rocksdb',
@@ -15,9 +16,16 @@ export const ROCKSDB: DurableEngine = {
   isDiskFull: (error) => error instanceof DiskFull,
   isLibraryError: (error) => error instanceof DiskFull || error instanceof StoreUnusable,
   async load() {
-    await import('./database.ts').catch((error: unknown) => {
-      throw new StoreUnusable(installAdvice(error), { cause: error });
+    const { LIBRARY_VERSION } = await import('./database.ts').catch((error: unknown) => {
+      throw new StoreUnusable(adviceAfter(error), { cause: error });
     });
+    // The engine depends on the library's error texts and on the layout of its files.
+    if (LIBRARY_VERSION !== VERSION) {
+      throw new StoreUnusable(
+        `the rocksdb engine needs version ${VERSION} of its library, and found ${LIBRARY_VERSION}. ${installAdvice()}. ` +
+          'If your project needs the other version, install circlet in a folder of its own.',
+      );
+    }
     const { rocksEngine } = await import('./rocks-engine.ts');
     const { RocksStore } = await import('./rocks-store.ts');
     const { salvage } = await import('./salvage.ts');
@@ -25,14 +33,17 @@ export const ROCKSDB: DurableEngine = {
   },
 };
 
-function installAdvice(error: unknown): string {
+function adviceAfter(error: unknown): string {
   const [reason] = String(error instanceof Error ? error.message : error).split('\n');
   if (error instanceof Error && 'code' in error && error.code === 'ERR_DLOPEN_FAILED')
     return `the rocksdb engine's library is installed, but this system cannot load it. See docs/install.md (${reason})`;
-  const version = manifest.dependencies[LIBRARY];
+  return `the rocksdb engine needs its library. ${installAdvice()} (${reason})`;
+}
+
+function installAdvice(): string {
   // On Node 20, npm leaves out the binary unless it is named. Saved as a range, it could get ahead of the library.
   const binary = `${LIBRARY}-${process.platform}-${process.arch}${process.platform === 'linux' ? libc() : ''}`;
-  return `the rocksdb engine needs its library. Run "npm install --save-exact ${LIBRARY}@${version} ${binary}@${version}" where circlet is installed (${reason})`;
+  return `Run "npm install --save-exact ${LIBRARY}@${VERSION} ${binary}@${VERSION}" where circlet is installed`;
 }
 
 function libc(): string {

@@ -8,7 +8,12 @@ it('package-lock.json gives the binaries of rocksdb no "engines", so that "npm c
   expect(BINARIES.filter((name) => locked(name).engines !== undefined)).toEqual([]);
 });
 
-it("the package's optional peer is the version of rocksdb's library that the tests run on", () => {
-  expect(manifest.peerDependencies[ROCKSDB]).toBe(locked(ROCKSDB).version);
-  expect(manifest.peerDependenciesMeta[ROCKSDB]).toEqual({ optional: true });
+it("every peer is optional and of any version, so that installing the package leaves a project's libraries alone", () => {
+  for (const [name, range] of Object.entries(manifest.peerDependencies))
+    expect([name, range, Reflect.get(manifest.peerDependenciesMeta, name)]).toEqual([
+      name,
+      '*',
+      { optional: true },
+    ]);
+  expect(manifest).not.toHaveProperty('dependencies');
 });
