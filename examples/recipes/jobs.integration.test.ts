@@ -5,7 +5,8 @@ import { join } from 'node:path';
 import { drop, loseResponse, respond } from '@circlet/cluster/testing/fault-proxy.ts';
 import { clusterForFile, proxyTo } from '@circlet/cluster/testing/fixtures.ts';
 import { connect } from 'circlet/client';
-import { expect, it, onTestFinished } from 'vitest';
+import { expect, it, onTestFinished, vi } from 'vitest';
+import { z } from 'zod';
 import { all, range } from '../../client/testing/helpers.ts';
 import { type Job, job, work } from './jobs.ts';
 
@@ -82,7 +83,7 @@ it('a job that outlasts its first lease runs once, although a renewal loses its 
   await jobs.create('a', job(1));
   void start({ url: proxy.url, leaseMs: 6_000, run });
   await expect.poll(() => runs, PATIENTLY).toHaveLength(1);
-  proxy.failNext('PUT', loseResponse);
+  proxy.failNext('PATCH', loseResponse);
   await expect.poll(async () => (await jobs.get('a'))?.dueAt, PATIENTLY).toBeGreaterThan(Date.now() + 13_000);
   succeed();
   await untilEmpty();
@@ -144,6 +145,38 @@ it.each([
   expect(errors).not.toContainEqual(expect.objectContaining(LOST));
 });
 
+it('a failed job keeps its digits and its expiry, and runs with the body that the schema makes', async () => {
+  const bucket = circlet.atomic(randomUUID(), { format: 'text' });
+  const body = '{"user":7205759403792793611,"at":"2027-01-01T09:00:00Z","order":"9007199254740993"}';
+  await bucket.set('a', `{"dueAt":0,"tries":0,"body":${body}}`, { ttlSeconds: 600 });
+  const fields = z.object({
+    at: z.string().transform((text) => new URL(`date:${text}`)),
+    order: z.coerce.bigint(),
+  });
+  const schema = z.looseObject({ dueAt: z.number(), tries: z.number(), body: fields });
+  const stop = new AbortController();
+  const run = vi.fn<(body: { order: bigint }) => Promise<void>>(async (given) => {
+    stop.abort();
+    given.order++;
+    throw new Error('down');
+  });
+  await work(circlet.atomic(bucket.name, { schema }), run, stop.signal, { onError() {} });
+  expect(run.mock.calls).toEqual([[{ at: expect.any(URL), order: 9007199254740994n }, 1]]);
+  expect(await bucket.getEntry('a')).toMatchObject({
+    value: expect.stringContaining(`"tries":1,"body":${body}`),
+    ttlSeconds: expect.any(Number),
+  });
+});
+
+it("jobs run as earlier releases' workers left them", async () => {
+  const { jobs, runs, start, untilEmpty } = setUp();
+  await jobs.create('0.5.0', { dueAt: 5, tries: 2, body: 5 });
+  await jobs.create('0.6.0', { dueAt: 6, workerDueAt: 6, tries: 3, body: 6, origin: '"first"' });
+  void start();
+  await untilEmpty();
+  expect(Object.fromEntries(runs.map(({ body, tries }) => [body, tries]))).toEqual({ 5: 3, 6: 4 });
+});
+
 it('the job of a killed worker runs again when its lease has ended', async () => {
   const { jobs, runs, start, untilEmpty } = setUp();
   await jobs.create('a', job(7));
@@ -169,7 +202,7 @@ it.each([
   const { jobs, runs, errors, start, untilEmpty } = setUp();
   const proxy = await proxyTo(cluster.url);
   proxy.relay = (chunks) => chunks;
-  proxy.failNext('PUT', fault);
+  proxy.failNext('PATCH', fault);
   await jobs.create('a', job(1));
   void start({ url: proxy.url, leaseMs: 1_000 });
   await untilEmpty();
