@@ -19,27 +19,33 @@ export async function startLocalTraces(
 ): Promise<TraceStore | undefined> {
   const isOff = env['OTEL_SDK_DISABLED']?.toLowerCase() === 'true' || env['OTEL_TRACES_EXPORTER'] === 'none';
   if (isOff || processTracer() !== undefined) return undefined;
-  if (mayExport && namesExporter(env)) {
-    await (await import('@circlet/otel/traces/start-traces.ts')).startTraces(env);
-    return undefined;
-  }
+  const exporters = (env['OTEL_TRACES_EXPORTER'] || 'otlp').split(',').map((name) => name.trim());
+  // `otlp` without an endpoint names no collector, so the console takes its place.
+  const endpoint = env['OTEL_EXPORTER_OTLP_ENDPOINT'] || env['OTEL_EXPORTER_OTLP_TRACES_ENDPOINT'];
+  const outside = mayExport ? exporters.filter((name) => name !== 'otlp' || Boolean(endpoint)) : [];
+  const sdk =
+    outside.length > 0 ? await startSdk({ ...env, OTEL_TRACES_EXPORTER: outside.join() }) : undefined;
+  if (outside.length === exporters.length) return undefined;
   const store = new TraceStore();
   const service = env['OTEL_SERVICE_NAME'] || 'circlet';
   const sampler = new Sampler(env);
-  sampler.warnIfInvalid(createLogger({ role: 'traces', level: 'warn' }));
+  // Scripts read the cluster's address from the first line of stdout.
+  if (sdk === undefined)
+    sampler.warnIfInvalid(createLogger({ role: 'traces', level: 'warn', destination: process.stderr }));
   traceWith({
     sampler,
     end(span, endedMs = performance.now()) {
       if (!isPoll(span)) store.add(shownSpanOf(span, endedMs, service));
+      sdk?.end(span, endedMs);
     },
+    stop: async (withinMs) => await sdk?.stop?.(withinMs),
   });
   return store;
 }
 
-/** `otlp` without an endpoint names no collector, so the console takes its place. */
-function namesExporter(env: NodeJS.ProcessEnv): boolean {
-  const endpoint = env['OTEL_EXPORTER_OTLP_ENDPOINT'] || env['OTEL_EXPORTER_OTLP_TRACES_ENDPOINT'];
-  return Boolean(endpoint) || !(env['OTEL_TRACES_EXPORTER'] || 'otlp').includes('otlp');
+async function startSdk(env: NodeJS.ProcessEnv): Promise<ReturnType<typeof processTracer>> {
+  await (await import('@circlet/otel/traces/start-traces.ts')).startTraces(env);
+  return processTracer();
 }
 
 function isPoll({ attributes }: Span): boolean {

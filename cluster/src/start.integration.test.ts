@@ -46,8 +46,10 @@ async function putThrough(flags: readonly string[], env: object) {
   });
   onTestFinished(() => void child.kill('SIGKILL'));
   const url = /http:\S+/.exec(String((await once(child.stdout, 'data'))[0]))?.[0];
+  let later = '';
+  child.stdout.on('data', (chunk) => (later += String(chunk)));
   const response = await fetch(`${url}/v1/kv/carts/ada`, { method: 'PUT', body: 'tea' });
-  return { url, traceId: response.headers.get('circlet-trace-id') ?? '' };
+  return { url, traceId: response.headers.get('circlet-trace-id') ?? '', printed: () => later };
 }
 
 it("the console of a development cluster has a request's hops, and only --traces sends them to a collector", async () => {
@@ -78,6 +80,7 @@ it("the console of a development cluster has a request's hops, and only --traces
 
 it.each([
   [['--traces'], { OTEL_TRACES_EXPORTER: 'otlp' }, 200],
+  [[], { OTEL_TRACES_SAMPLER: 'xray' }, 200],
   [[], { OTEL_TRACES_EXPORTER: 'none' }, 404],
   [[], { OTEL_SDK_DISABLED: 'true' }, 404],
 ])("with %j and %j, the console's request for a trace gets %i", async (flags, env, status) => {
@@ -85,6 +88,13 @@ it.each([
   const response = await fetch(`${url}/dev/traces/${traceId}`, { headers: { 'circlet-dev': '1' } });
   expect(response.status).toBe(status);
 });
+
+it('with --traces, the exporters "otlp,console" print a span and show it in the console', async () => {
+  const { url, traceId, printed } = await putThrough(['--traces'], { OTEL_TRACES_EXPORTER: 'otlp,console' });
+  await expect.poll(printed, { timeout: 15_000 }).toContain(traceId);
+  const response = await fetch(`${url}/dev/traces/${traceId}`, { headers: { 'circlet-dev': '1' } });
+  expect(response.status).toBe(200);
+}, 30_000);
 
 it('a development cluster refuses --data together with --memory', async () => {
   await expect(run(process.execPath, [START, '--memory', '--data', 'd'])).rejects.toMatchObject({

@@ -71,3 +71,21 @@ it('a trace is summarised by its root span, and lists the traces that link to it
     effects: [{ id: '2' }],
   });
 });
+
+it('a search finds each request of a trace, however many spans ended before it', () => {
+  const request = (id: string, bucket: string, code: number) =>
+    span('1', id, {
+      attributes: {
+        'http.request.method': 'POST',
+        'http.response.status_code': code,
+        'circlet.buckets': [bucket],
+      },
+    });
+  const writes = Array.from({ length: 1_500 }, (_, i) =>
+    span('1', `${i}`, { name: 'write', parentSpanId: 'dropped' }),
+  );
+  const store = storeOf(...writes, request('a', 'prices', 200), request('b', 'carts', 503));
+  expect(searchTraces(store, 'prices 200').traces).toMatchObject([{ name: 'span a' }]);
+  expect(searchTraces(store, 'carts 503').traces).toMatchObject([{ name: 'span b' }]);
+  expect(searchTraces(store, 'carts 200').traces).toEqual([]);
+});

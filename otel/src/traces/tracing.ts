@@ -12,16 +12,13 @@ export interface Tracer {
   end(span: Span, endedMs?: number): void;
   /** Whether exports failed around this time of `performance.now()`, so that a span which ended then may be lost. */
   mayHaveLost?(endedMs: number): boolean;
-}
-
-interface StoppableTracer extends Tracer {
   /** Absent if no span waits to be sent. */
   stop?(withinMs: number): Promise<void>;
 }
 
-let started: StoppableTracer | undefined;
+let started: Tracer | undefined;
 
-export function traceWith(tracer: StoppableTracer): void {
+export function traceWith(tracer: Tracer): void {
   started = tracer;
 }
 
