@@ -104,11 +104,6 @@ export const EXCEPTIONS: Readonly<Record<string, readonly Exception[]>> = {
   ],
   [RELEASE.v050]: [
     {
-      title: 'hold up no increment of their other keys while they wait for a busy one',
-      runs: ['clients'],
-      why: 'It expects an increment to overtake earlier transactions that move its counter in the other direction.',
-    },
-    {
       title: 'random steps leave what they would leave one after another',
       runs: ['clients'],
       why: 'Its model expects a refusal of steps with two TTLs, which work as separate calls.',

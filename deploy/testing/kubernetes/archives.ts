@@ -2,10 +2,10 @@ import { execFileSync } from 'node:child_process';
 import { createHash } from 'node:crypto';
 import { existsSync, globSync, mkdirSync, readFileSync, renameSync, rmSync, symlinkSync } from 'node:fs';
 import { join } from 'node:path';
-import { RELEASE } from '@circlet/shared/testing/releases.ts';
+import { LAST_RELEASE, RELEASE } from '@circlet/shared/testing/releases.ts';
 import { baseOfThisMachine, buildImage, copyInto, imageOf, ROLES } from '../images.ts';
 import { NATS_MANIFEST, natsImageIn, natsServerOf } from '../shipped-nats.ts';
-import { HOME, PREVIOUS_RELEASE, REGISTRY, ROOT } from './settings.ts';
+import { HOME, REGISTRY, ROOT } from './settings.ts';
 
 /** An image in a file, which later runs reuse. */
 export interface Archive {
@@ -38,25 +38,24 @@ export function tagOfCheckout(): string {
   return `test-${digest.digest('hex').slice(0, 12)}`;
 }
 
-/** Writes a release, or one of its folders, into a directory. */
-export function unpackPrevious(directory: string, path = '', release = PREVIOUS_RELEASE): void {
+function unpack(release: string, directory: string): void {
   mkdirSync(directory, { recursive: true });
   const script = 'set -o pipefail; git archive "$0" | tar -x -C "$1"';
-  execFileSync('bash', ['-c', script, `${release}:${path}`, directory], { cwd: ROOT });
+  execFileSync('bash', ['-c', script, release, directory], { cwd: ROOT });
 }
 
-/** Returns Circlet's images, of the checkout and of the two releases before it. */
+/** Returns Circlet's images, of the checkout, of the last release, and of the two that a rollback to store format 5 passes. */
 export function circletArchives(tag: string): readonly Archive[] {
   for (const file of globSync(join(IMAGES, '*-test-*.tar'))) if (!file.includes(tag)) rmSync(file);
   const base = 'localhost/base';
   let hasBuilt = false;
-  const archives = [PREVIOUS_RELEASE, RELEASE.format8, tag].flatMap((version) =>
+  const archives = [RELEASE.format6, RELEASE.format8, LAST_RELEASE, tag].flatMap((version) =>
     ROLES.map((role) =>
       archive(`${REGISTRY}/circlet-${role}:${version}`, (name) => {
         if (!buildah('images', '--format={{.Name}}').split('\n').includes(base))
           baseOfThisMachine(join(SCRATCH, 'base'), buildah);
         const checkout = version === tag ? ROOT : join(SCRATCH, version);
-        if (checkout !== ROOT) unpackPrevious(checkout, '', version);
+        if (checkout !== ROOT) unpack(version, checkout);
         buildImage(buildah, { checkout, base, role, name });
         hasBuilt = true;
       }),
@@ -83,10 +82,10 @@ export function pauseArchive(): Archive {
 }
 
 export function natsArchives(): readonly Archive[] {
-  // The upgrade scenario begins with the previous release's manifests, which can name another tag.
+  // The upgrade scenario begins with the last release's manifests, which can name another tag.
   return [
     readFileSync(join(ROOT, NATS_MANIFEST), 'utf8'),
-    execFileSync('git', ['show', `${PREVIOUS_RELEASE}:${NATS_MANIFEST}`], { cwd: ROOT, encoding: 'utf8' }),
+    execFileSync('git', ['show', `${LAST_RELEASE}:${NATS_MANIFEST}`], { cwd: ROOT, encoding: 'utf8' }),
   ].map((manifest) => natsArchive(natsImageIn(manifest)));
 }
 

@@ -1,8 +1,9 @@
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
+import { LAST_RELEASE } from '@circlet/shared/testing/releases.ts';
 import { expect } from 'vitest';
 import type { Report } from './load-pod.ts';
-import { CLIENT_NAMESPACE, NAMESPACE, OVERLAY, PREVIOUS_RELEASE, REGISTRY } from './settings.ts';
+import { CLIENT_NAMESPACE, NAMESPACE, OVERLAY, REGISTRY } from './settings.ts';
 import { sh } from './shell.ts';
 
 const ask = async <T>(route: string) =>
@@ -59,7 +60,7 @@ async function startPod(): Promise<void> {
   const program = readFileSync(join(import.meta.dirname, 'load-pod.ts'), 'utf8');
   const container = {
     name: 'load',
-    image: `${REGISTRY}/circlet-coordinator:${PREVIOUS_RELEASE}`,
+    image: `${REGISTRY}/circlet-coordinator:${LAST_RELEASE}`,
     command: ['node', '/load/load.mts'],
     resources: { requests: { cpu: '300m' } },
     env: [

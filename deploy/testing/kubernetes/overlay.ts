@@ -2,7 +2,6 @@ import { copyFileSync, existsSync, readFileSync, rmSync, writeFileSync } from 'n
 import { join } from 'node:path';
 import { expect, onTestFailed } from 'vitest';
 import { type Document, parse, parseDocument, type YAMLSeq } from 'yaml';
-import { unpackPrevious } from './archives.ts';
 import { pods } from './pods.ts';
 import { CLIENT_NAMESPACE, INIT_OPTIONS, NAMESPACE, OVERLAY, REGISTRY, TAG, WORK } from './settings.ts';
 import { commands, kubectl, manual, sh } from './shell.ts';
@@ -84,12 +83,6 @@ export function edit(changes: Changes): void {
   for (const [field, text] of Object.entries(changes.entries ?? {}))
     for (const entry of parse(text)) overlay.addIn([field], entry);
   writeFileSync(KUSTOMIZATION, String(overlay));
-}
-
-/** Puts the previous release's manifests under the overlay. */
-export function usePreviousManifests(): void {
-  rmSync(join(OVERLAY, 'upstream'), { recursive: true });
-  unpackPrevious(join(OVERLAY, 'upstream'), 'deploy');
 }
 
 /** Waits for the rollouts of storage and coordinators, and then for `circlet wait`. */

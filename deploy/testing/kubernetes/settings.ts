@@ -1,6 +1,5 @@
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { RELEASE } from '@circlet/shared/testing/releases.ts';
 
 /** The settings that README.md lists, and the places that follow from them. */
 const { env } = process;
@@ -11,8 +10,6 @@ export const HOME = env['KUBE_HOME'] ?? join(tmpdir(), 'circlet-kubernetes');
 export const REGISTRY = env['KUBE_REGISTRY'] ?? 'localhost';
 export const INIT_OPTIONS = env['KUBE_INIT_OPTIONS'] ?? '';
 export const SHARED_CLASS = env['KUBE_SHARED_CLASS'];
-/** The scenarios upgrade from this release, and roll back to it through `RELEASE.format8`. */
-export const PREVIOUS_RELEASE: string = RELEASE.format6;
 
 /** main.ts sets these two for the scenarios. */
 export const TAG = env['KUBE_TAG'] ?? '';

@@ -7,15 +7,7 @@ import { backupVolume, runBackupJob } from '../backups.ts';
 import { expectNoFailureDuring } from '../load.ts';
 import { apply, type Changes, circlet, deploy, edit, expectHealthy, startOver } from '../overlay.ts';
 import { expectReplaced, expectWaiting, keepDown, pod, pods } from '../pods.ts';
-import {
-  CLUSTER_SH,
-  IS_OWN_CLUSTER,
-  NAMESPACE,
-  PREVIOUS_RELEASE,
-  REGISTRY,
-  SHARED_CLASS,
-  TAG,
-} from '../settings.ts';
+import { CLUSTER_SH, IS_OWN_CLUSTER, NAMESPACE, REGISTRY, SHARED_CLASS, TAG } from '../settings.ts';
 import { commands, kubectl, manual, sh } from '../shell.ts';
 
 /** All of these scenarios begin with this installation. */
@@ -128,7 +120,7 @@ it('a rollback through two releases keeps the earlier backups, and makes new one
   };
   let earlier = await backUp();
   await expectNoFailureDuring(async () => {
-    for (const step of [{ tag: RELEASE.format8 }, { tag: PREVIOUS_RELEASE, entries }]) {
+    for (const step of [{ tag: RELEASE.format8 }, { tag: RELEASE.format6, entries }]) {
       await apply({ ...INSTALLED, literals, ...step });
       await expectHealthy();
       expect((await pod('storage-0')).image).toContain(step.tag);
