@@ -40,6 +40,7 @@ const ONE_BY_ONE = { fileParallelism: false, testTimeout: 180_000, hookTimeout: 
 const ISOLATED = [
   'cli/src/commands/import-expiry.integration.test.ts',
   'coordinator/src/serve.integration.test.ts',
+  'storage/src/rocksdb/definition.test.ts',
   '{otel,cluster,client}/src/**/*.test.ts',
 ];
 const SHARED = { isolate: false, restoreMocks: true, unstubEnvs: true, unstubGlobals: true };

@@ -29,7 +29,7 @@ export async function startDespiteDamage<T>(
   observer: RescueObserver,
 ): Promise<T> {
   const path = join(dataDir, engine.files.name);
-  const marked = markedDamage(path);
+  const marked = markedDamage(engine.files, path);
   if (marked !== undefined) await rescueInChild([dataDir, engine.name, marked], observer);
   try {
     return start();

@@ -353,9 +353,9 @@ export function conforms(engine: Engine): void {
     expect(store.readMeta('topology')).toBeUndefined();
     inTransaction(store, () => store.writeMeta('topology', bytes('one')));
     inTransaction(store, () => store.writeMeta('topology', bytes('two')));
-    inTransaction(store, () => store.writeMeta('empty', bytes('')));
+    inTransaction(store, () => store.writeMeta('sorted', bytes('')));
     expect(store.readMeta('topology')).toEqual(bytes('two'));
-    expect(store.readMeta('empty')).toEqual(bytes(''));
+    expect(store.readMeta('sorted')).toEqual(bytes(''));
     expect(store.readMeta('other')).toBeUndefined();
     expect(store.readDerived('topology')).toEqual(bytes('two'));
     expect(store.readDerived('other')).toBeUndefined();
@@ -377,10 +377,10 @@ export function conforms(engine: Engine): void {
     store.begin();
     store.put('rows', at(1), bytes('after'));
     store.put('rows', at(2), bytes('new'));
-    store.writeMeta('m', bytes('meta'));
+    store.writeMeta('folded', bytes('meta'));
     expect(everything(store, 'rows', 10)).toEqual(['1 key 1=after', '2 key 2=new']);
     expect(store.count('rows')).toBe(2);
-    expect(store.readMeta('m')).toEqual(bytes('meta'));
+    expect(store.readMeta('folded')).toEqual(bytes('meta'));
     store.delete('rows', at(1));
     expect(got(store, 'rows', at(1))).toBe('absent');
     store.commit();
@@ -392,22 +392,22 @@ export function conforms(engine: Engine): void {
     put(store, 'rows', at(1, 'a'), 'a');
     put(store, 'rows', at(1, 'b'), 'b');
     put(store, 'hints', at(2), 'hint');
-    inTransaction(store, () => store.writeMeta('m', bytes('old')));
+    inTransaction(store, () => store.writeMeta('folded', bytes('old')));
     store.begin();
     store.put('rows', at(1, 'a'), bytes('changed'));
     store.put('rows', at(1, 'c'), bytes('added'));
     store.delete('rows', at(1, 'b'));
     store.put('rows', at(7), bytes('elsewhere'));
     store.delete('hints', at(2));
-    store.writeMeta('m', bytes('new'));
-    store.writeMeta('n', bytes('new'));
+    store.writeMeta('folded', bytes('new'));
+    store.writeMeta('called', bytes('new'));
     store.rollback();
     expect(everything(store, 'rows', 10)).toEqual(['1 a=a', '1 b=b']);
     expect(everything(store, 'hints', 10)).toEqual(['2 key 2=hint']);
     expect(store.count('rows')).toBe(2);
     expect(store.count('hints')).toBe(1);
-    expect(store.readMeta('m')).toEqual(bytes('old'));
-    expect(store.readMeta('n')).toBeUndefined();
+    expect(store.readMeta('folded')).toEqual(bytes('old'));
+    expect(store.readMeta('called')).toBeUndefined();
   });
 
   it('a rollback undoes writes that the transaction has read back, and later writes start from the old contents', () => {
@@ -483,7 +483,7 @@ export function conforms(engine: Engine): void {
     put(store, 'rows', at(2), 'two');
     put(store, 'hints', at(3), 'hint');
     inTransaction(store, () => store.put('rows', at(4), BIG));
-    inTransaction(store, () => store.writeMeta('m', bytes('meta')));
+    inTransaction(store, () => store.writeMeta('folded', bytes('meta')));
     inTransaction(store, () => store.delete('rows', at(2)));
     inTransaction(store, () => store.indexIntent(at(4), true));
     store.begin();
@@ -497,7 +497,7 @@ export function conforms(engine: Engine): void {
     expect(got(store, 'hints', at(3))).toBe('hint');
     expect(store.count('rows')).toBe(2);
     expect(store.count('hints')).toBe(1);
-    expect(store.readMeta('m')).toEqual(bytes('meta'));
+    expect(store.readMeta('folded')).toEqual(bytes('meta'));
   });
 }
 

@@ -50,7 +50,7 @@ export function isRecovering(store: Store): boolean {
   return store.mayHaveLostCommits || readHistory(store).isOlderCopy;
 }
 
-const META = ['topology', 'signature', 'origin', 'sorted', 'last-reap', 'folded', HISTORY_RECORD];
+const META = ['topology', 'signature', 'origin', 'sorted', 'last-reap', 'folded', HISTORY_RECORD] as const;
 
 /** Copies a store's current contents to a disk with the same id, like a cloned volume. */
 export function copyOf(store: Store, onto: NewDisk): Disk {

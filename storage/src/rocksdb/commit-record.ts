@@ -25,8 +25,8 @@ export interface CommitRecord {
 /** The stored order. */
 const FIELDS = ['rows', 'hints', 'bytes', 'purgeFrom', 'staleBytes', 'deletedEntries'] as const;
 
-/** Throws {@link StoreDamaged} if commits before the last one are missing. */
-export function readCommitRecord(database: Database): CommitRecord {
+/** Reads from the commit `first` on. Throws {@link StoreDamaged} if commits before the last one are missing. */
+export function readCommitRecord(database: Database, first: number): CommitRecord {
   const record = {
     number: 0,
     rows: 0,
@@ -36,7 +36,7 @@ export function readCommitRecord(database: Database): CommitRecord {
     staleBytes: 0,
     deletedEntries: 0,
   };
-  database.scan(rangeOf('commits'), (key, value) => {
+  database.scan({ ...rangeOf('commits'), from: taggedKey('commits', bytesOfNumber(first)) }, (key, value) => {
     if (record.number > 0) throw new StoreDamaged(`the commits after number ${record.number} are lost`);
     record.number = key.readDoubleBE(1);
     for (const [i, field] of FIELDS.entries()) record[field] = value.readDoubleBE(8 * i);

@@ -1,11 +1,13 @@
+import { META_NAMES } from '../core/store/meta-names.ts';
 import type { Locator } from '../core/store/store.ts';
 import { StoreDamaged } from '../engines/errors.ts';
 import { CommitPath } from './commit-path.ts';
 import type { CommitRecord } from './commit-record.ts';
 import type { Borrowed, Database, KeyRange } from './database.ts';
 import { findFirstPiece } from './first-pieces.ts';
-import { type PiecedTable, pieceKey, rangeOf } from './keys.ts';
-import { joinPieces, keyOf } from './pieces.ts';
+import { openWithout } from './intact-files.ts';
+import { type PiecedTable, rangeOf } from './keys.ts';
+import { joinPieces } from './pieces.ts';
 
 const CACHE_KIB = 16 * 1024;
 const BATCH = { bytes: 4 * 1024 * 1024, entries: 10_000 };
@@ -35,11 +37,13 @@ export interface Batch {
 export class DamagedStore {
   /** The table files in which reads have met damage. */
   readonly damagedFiles = new Set<string>();
+  private readonly path: string;
   private readonly commits: CommitPath;
 
   /** Opens the store read-only. The caller holds its lock. */
   constructor(path: string) {
-    this.commits = essential(() => new CommitPath(path, CACHE_KIB));
+    this.path = path;
+    this.commits = essential(() => new CommitPath(path, CACHE_KIB, { skipsOldCommits: true }));
   }
 
   get record(): CommitRecord {
@@ -51,21 +55,29 @@ export class DamagedStore {
     return [...tables.values()].reduce((sum, bytes) => sum + bytes, this.database.memtableBytes);
   }
 
+  /** Throws {@link Unsalvageable} if commits before the last one are missing, which leaves two records (`commit-record.ts`). */
+  checkCommits(): void {
+    let records = 0;
+    const range = rangeOf('commits');
+    for (let from: Buffer | undefined = range.from; from !== undefined; ) {
+      const batch = this.scanThroughGaps({ ...range, from });
+      records += batch.entries.length;
+      from = batch.next;
+    }
+    if (records > 1) throw new Unsalvageable('some of its commits are lost');
+  }
+
   /** Returns the meta records. Throws {@link Unsalvageable} if one is lost that the node cannot rebuild. */
   readMeta(): ReadonlyMap<string, Uint8Array> {
     const records = new Map<string, Uint8Array>();
-    const firstPieces = { ...rangeOf('meta'), end: pieceKey('meta', { prefix: 0, key: Buffer.of() }, 1) };
-    essential(() =>
-      this.database.scan(firstPieces, (_, first) => {
-        const at = { prefix: 0, key: Buffer.from(keyOf(first)) };
-        const name = at.key.toString();
-        const value = this.join('meta', at, { bytes: first, end: first.length });
-        if (value !== undefined) records.set(name, value);
-        else if (!DERIVED_RECORDS.includes(name))
-          throw new Unsalvageable(`its record "${name}" is unreadable`);
-        return true;
-      }),
-    );
+    for (const name of META_NAMES) {
+      const at = { prefix: 0, key: Buffer.from(name) };
+      const found = this.unlessDamaged(() => findFirstPiece(this.database, 'meta', at));
+      if (found !== undefined && found.first === undefined) continue;
+      const value = found?.first && this.join('meta', at, found.first);
+      if (value !== undefined) records.set(name, value);
+      else if (!DERIVED_RECORDS.includes(name)) throw new Unsalvageable(`its record "${name}" is unreadable`);
+    }
     return records;
   }
 
@@ -82,10 +94,45 @@ export class DamagedStore {
     );
     if (isAll === true) return { entries, bytes, next: undefined };
     const last = entries.at(-1)?.key;
-    const next = last === undefined ? from : Buffer.concat([last, Buffer.of(0)]);
+    const next = last === undefined ? from : after(last);
     if (isAll === false) return { entries, bytes, next };
     const gap = { from: next, end: this.endOfGap({ from: next, end }) };
     return { entries, bytes, gap, next: gap.end };
+  }
+
+  /**
+   * Like `scan`, but finds what the other files have in a gap. One block of an old file can span the keys of thousands of newer
+   * entries. A lookup in the whole store then gives the current value of each, or shows that it is deleted.
+   */
+  scanThroughGaps(range: KeyRange): Batch {
+    const batch = this.scan(range);
+    const { gap } = batch;
+    if (gap === undefined) return batch;
+    const entries = [...batch.entries];
+    let { bytes, next } = batch;
+    const keys = this.keysIn(gap);
+    for (const [i, key] of keys.entries()) {
+      const found = this.unlessDamaged(() => this.database.get(key));
+      if (found !== undefined) entries.push({ key, value: Buffer.from(found.bytes.subarray(0, found.end)) });
+      bytes += found?.end ?? 0;
+      if (bytes < BATCH.bytes && i + 1 < BATCH.entries) continue;
+      next = after(key);
+      break;
+    }
+    return { entries, bytes, next };
+  }
+
+  /** Returns the first keys that the files without known damage have in a range. */
+  private keysIn(range: KeyRange): readonly Buffer[] {
+    const known = this.damagedFiles.size;
+    const keys: Buffer[] = [];
+    const view = essential(() => openWithout(this.path, this.database, this.damagedFiles, CACHE_KIB));
+    try {
+      this.unlessDamaged(() => view.scan(range, (key) => keys.push(Buffer.from(key)) < BATCH.entries));
+    } finally {
+      view.close();
+    }
+    return this.damagedFiles.size > known ? this.keysIn(range) : keys;
   }
 
   /** Returns undefined if a piece of the value is unreadable. */
@@ -143,6 +190,7 @@ function essential<T>(read: () => T): T {
   }
 }
 
+const after = (key: Buffer) => Buffer.concat([key, Buffer.of(0)]);
 const numberOf = (key: Buffer) =>
   BigInt(`0x${key.toString('hex', 0, SEEK_BYTES).padEnd(2 * SEEK_BYTES, '0')}`);
 const keyAt = (number: bigint) => Buffer.from(number.toString(16).padStart(2 * SEEK_BYTES, '0'), 'hex');

@@ -175,6 +175,16 @@ export class Database {
     return { tables, firstWal: this.property('min-log-number-to-keep') };
   }
 
+  levelOf(table: number): number | undefined {
+    const levels =
+      this.database
+        .getDBProperty('rocksdb.sstables')
+        ?.split(/^--- level /m)
+        .slice(1) ?? [];
+    const level = levels.findIndex((text) => text.includes(`\n ${table}:`));
+    return level < 0 ? undefined : level;
+  }
+
   /** Flushes the memtables, and abandons a running compaction. */
   close(): void {
     this.rollback();

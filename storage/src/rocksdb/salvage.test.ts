@@ -1,4 +1,4 @@
-import { cpSync, globSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
+import { cpSync, globSync, readdirSync, readFileSync, renameSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { must } from '@circlet/shared/assert.ts';
 import type { LogEvent } from '@circlet/shared/host/machine.ts';
@@ -127,6 +127,63 @@ it('unreadable hints raise an alarm', () => {
     expect(got(store, 'hints', rowAt(90))).toBe(hintOf(90));
     expect(corruptRowsIn(store)).toEqual([]);
   });
+});
+
+it('a damaged block of delivered hints costs none of the newer hints between its keys', () => {
+  const hintAt = (i: number) => at(2e12 + i, `hint ${i}`);
+  const session = (write: (store: Store) => void) =>
+    withNode((store) => inTransaction(store, () => write(store)));
+  const [delivered, later] = [[0, 15_000], Array.from({ length: 14_999 }, (_, i) => i + 1)];
+  session((store) => delivered.forEach((i) => store.put('hints', hintAt(i), bytes(`<delivered ${i}>`))));
+  session((store) => {
+    for (const i of delivered) store.delete('hints', hintAt(i));
+    for (const i of later) store.put('hints', hintAt(i), bytes('later'));
+  });
+  session((store) => store.delete('hints', hintAt(7)));
+  RocksDatabase.config({ blockCacheSize: 1 });
+  expect(flipBitIn(dataDir, '<delivered 0>')).toBe(1);
+  markDamage(path, 'again');
+  withNode((store, events) => {
+    expect(events).toEqual(['store_salvage_started', 'store_salvaged']);
+    expect([store.count('hints'), got(store, 'hints', hintAt(7))]).toEqual([
+      100 + later.length - 1,
+      'absent',
+    ]);
+  });
+});
+
+it('a flipped bit in an outdated vote or commit costs nothing', () => {
+  const session = (write: (store: Store) => void) =>
+    withNode((store) => inTransaction(store, () => write(store)));
+  session((store) => store.writeMeta('called', bytes('first')));
+  session((store) => store.writeMeta('epoch_vote', bytes('<outdated>')));
+  session((store) => store.writeMeta('epoch_vote', bytes('promised')));
+  RocksDatabase.config({ blockCacheSize: 1 });
+  expect(flipBitIn(dataDir, '<outdated>')).toBe(1);
+  expect(withNode((store, events) => [corruptRowsIn(store), events.at(-1)])).toEqual([[], 'store_salvaged']);
+});
+
+it('a flipped bit in the file of options costs nothing', () => {
+  rmSync(`${path}.is-damaged`);
+  for (const file of globSync(join(path, 'OPTIONS-*')))
+    writeFileSync(file, readFileSync(file, 'latin1').replace('max_open', 'lax_open'));
+  expect(withNode((store, events) => [corruptRowsIn(store), events])).toEqual([[], ['store_salvaged']]);
+});
+
+it('a salvage that was killed between its renames goes on without a marker', () => {
+  rmSync(`${path}.is-damaged`);
+  cpSync(path, `${path}.copy`, { recursive: true });
+  renameSync(path, `${path}.replaced`);
+  expect(withNode(corruptRowsIn)).toEqual([]);
+});
+
+it('a store that is set aside for a flipped bit in its manifest keeps all of that file', () => {
+  const manifest = must(globSync(join(path, 'MANIFEST-*'))[0], 'a manifest');
+  const damaged = readFileSync(manifest);
+  damaged.writeUInt8(damaged.readUInt8(100) ^ 1, 100);
+  writeFileSync(manifest, damaged);
+  expect(withNode((_, events) => events)).toContain('store_set_aside');
+  expect(readFileSync(`${path}.damaged/MANIFEST.uncut`)).toEqual(damaged);
 });
 
 it('unreadable Merkle trees are left out, because the node can build them again', () => {

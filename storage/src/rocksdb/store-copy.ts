@@ -96,10 +96,11 @@ export class StoreCopy {
   private copyBatch(old: DamagedStore, table: (typeof TABLES)[number]): Batch | undefined {
     const { progress, store } = this;
     if (table === 'names' && this.rows === old.record.rows) return undefined;
-    const range = rangeOf(table);
-    const batch = old.scan(
-      progress.from === undefined ? range : { ...range, from: Buffer.from(progress.from, 'hex') },
-    );
+    const range = {
+      ...rangeOf(table),
+      ...(progress.from !== undefined && { from: Buffer.from(progress.from, 'hex') }),
+    };
+    const batch = table === 'rows' ? old.scan(range) : old.scanThroughGaps(range);
     for (const { key, value } of batch.entries) {
       // The scrub restores what the index of intents lacks.
       if (table === 'intents') store.indexIntent({ prefix: 0, key: untagged(key) }, true);

@@ -1,3 +1,4 @@
+import type { MetaName } from '@circlet/storage/core/store/meta-names.ts';
 import {
   CORRUPT,
   type Entry,
@@ -202,7 +203,7 @@ export class FaultyStore implements Store {
     return this.engine.readDerived(name);
   }
 
-  writeMeta(name: string, value: Uint8Array): void {
+  writeMeta(name: MetaName, value: Uint8Array): void {
     this.meta.push({ name, value: value.slice(), after: this.writes.length });
     this.engine.writeMeta(name, value);
   }

@@ -107,14 +107,14 @@ describe('killed processes', () => {
     const disk = newDisk();
     const store = disk.open();
     put(store, 'rows', at(1), 'committed');
-    inTransaction(store, () => store.writeMeta('m', bytes('committed')));
+    inTransaction(store, () => store.writeMeta('folded', bytes('committed')));
     store.begin();
     store.put('rows', at(1), bytes('never'));
     store.put('rows', at(2), bytes('never'));
-    store.writeMeta('m', bytes('never'));
+    store.writeMeta('folded', bytes('never'));
     const next = disk.open();
     expect(everything(next, 'rows', 10)).toEqual(['1 key 1=committed']);
-    expect(next.readMeta('m')).toEqual(bytes('committed'));
+    expect(next.readMeta('folded')).toEqual(bytes('committed'));
     expect(next.disk).toBe(DISK);
   });
 
@@ -447,7 +447,7 @@ describe('bit flips in rows', () => {
       store.put('rows', at(2 ** 52 - 1), bytes('far'));
       store.put('rows', at(1000), new Uint8Array(50_000));
       store.put('hints', at(1), bytes('hint'));
-      store.writeMeta('m', bytes('meta'));
+      store.writeMeta('folded', bytes('meta'));
     });
     store.close();
     return disk;
@@ -475,7 +475,7 @@ describe('bit flips in rows', () => {
       expect(changed).toMatchObject([{ kind: 'corrupt' }]);
       expect(kinds(after)).toHaveLength(before.length);
       expect(got(after, 'hints', at(1))).toBe('hint');
-      expect(after.readMeta('m')).toEqual(bytes('meta'));
+      expect(after.readMeta('folded')).toEqual(bytes('meta'));
       for (const { i } of changed) hit.add(i);
       copy.remove();
     }

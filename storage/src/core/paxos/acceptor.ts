@@ -25,7 +25,7 @@ export interface VoteStore {
   readonly disk: string;
   readonly readOnly: boolean;
   readMeta(name: string): Uint8Array | undefined;
-  writeMeta(name: string, value: Uint8Array): void;
+  writeMeta(name: typeof VOTE_RECORD, value: Uint8Array): void;
 }
 
 export const NO_VOTE: Vote = { promised: undefined, accepted: undefined };

@@ -1,4 +1,5 @@
 import type { FullKey } from '@circlet/shared/ring/key.ts';
+import type { MetaName } from './meta-names.ts';
 
 /**
  * The synchronous store of one storage node. Every engine passes `testing/store-conformance.ts`. A store has
@@ -68,7 +69,7 @@ export interface Store {
   readMeta(name: string): Uint8Array | undefined;
   /** Reads a metadata record that can be rebuilt from the tables. A corrupt one reads as absent. */
   readDerived(name: string): Uint8Array | undefined;
-  writeMeta(name: string, value: Uint8Array): void;
+  writeMeta(name: MetaName, value: Uint8Array): void;
 
   /**
    * True if the last acknowledged commits may be missing, with no trace of what they held. It stays true

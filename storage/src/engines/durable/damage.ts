@@ -25,7 +25,7 @@ export const corruptMarkerPathOf = (path: string) => `${path}.is-damaged`;
 
 /** Opens a store, after dealing with the damage that an earlier process or this attempt has found. */
 export function openDespiteDamage<T>(engine: DamageRules, path: string, open: () => T, log: Log): T {
-  const marked = markedDamage(path);
+  const marked = markedDamage(engine.files, path);
   if (marked !== undefined) rescueOrQuarantine(engine, path, marked, log);
   try {
     return open();
@@ -36,9 +36,11 @@ export function openDespiteDamage<T>(engine: DamageRules, path: string, open: ()
 }
 
 /** Returns the error that an earlier process has left in the marker, if any. */
-export function markedDamage(path: string): string | undefined {
+export function markedDamage({ replaced }: DamageRules['files'], path: string): string | undefined {
   const marker = corruptMarkerPathOf(path);
-  return exists(marker) ? readFileSync(marker, 'utf8') : undefined;
+  if (exists(marker)) return readFileSync(marker, 'utf8');
+  // The marker may never have been written, and the node must not begin a new store beside a salvaged one.
+  return replaced !== undefined && exists(replaced(path)) ? 'a salvage was interrupted' : undefined;
 }
 
 /** Marks and returns the damage that has kept a store from opening. Throws if the error has another cause. */
