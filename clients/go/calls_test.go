@@ -11,6 +11,7 @@ import (
 	"net/http"
 	"net/url"
 	"os"
+	"path/filepath"
 	"reflect"
 	"strings"
 	"sync/atomic"
@@ -389,4 +390,20 @@ func TestTheLastTokenStaysWhileItsFileIsEmpty(t *testing.T) {
 		must(keys.GetEntry(ctx, "k"))
 	}
 	expect(t, sent, []string{"Bearer old", "Bearer old", "Bearer new"})
+}
+
+func TestARequestIsRetriedIfTheTokenFileWasStillEmpty(t *testing.T) {
+	file := filepath.Join(t.TempDir(), "token")
+	must(0, os.WriteFile(file, nil, 0o600))
+	t.Setenv("CIRCLET_TOKEN_FILE", file)
+	keys := circlet.NewAtomic[int](through(func(r *http.Request) (*http.Response, error) {
+		if r.Header.Get("Authorization") != "" {
+			return forward(r)
+		}
+		must(0, os.WriteFile(file, []byte("token"), 0o600))
+		body := strings.NewReader(`{"type":"urn:circlet:problem:unauthorized","code":"unauthorized","status":401}`)
+		return &http.Response{StatusCode: http.StatusUnauthorized, Body: io.NopCloser(body)}, nil
+	}), t.Name())
+	_, err := keys.GetEntry(ctx, "k")
+	expect(t, err, nil)
 }

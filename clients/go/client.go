@@ -20,6 +20,7 @@ import (
 	"strings"
 	"sync/atomic"
 	"time"
+	"unicode"
 )
 
 const (
@@ -220,13 +221,21 @@ func (c *Client) attempt(ctx context.Context, r request, read func(*http.Respons
 	if err != nil {
 		return transient("token_failed", err)
 	}
-	if token = strings.TrimSpace(token); token != "" {
+	token = strings.TrimSpace(token)
+	if strings.ContainsFunc(token, unicode.IsControl) {
+		return transient("token_failed", errors.New("a token must be one line of text"))
+	}
+	if token != "" {
 		out.Header.Set("Authorization", "Bearer "+token)
 	}
 	in, err := c.transport.RoundTrip(out)
 	if err == nil {
 		defer in.Body.Close()
 		err = read(in)
+		// The file may be empty for a moment when the process starts.
+		if in.StatusCode == http.StatusUnauthorized && token == "" && c.config.TokenFunc == nil && os.Getenv("CIRCLET_TOKEN_FILE") != "" {
+			return transient("token_failed", errors.New("CIRCLET_TOKEN_FILE names an empty file"))
+		}
 	}
 	isForeign := c.config.Transport != nil
 	if err == nil || in != nil && details(err).Code != "" && ctx.Err() == nil {

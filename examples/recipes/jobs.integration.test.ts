@@ -168,6 +168,24 @@ it('a failed job keeps its digits and its expiry, and runs with the body that th
   });
 });
 
+it('a job runs although the schema gives its body a cycle', async () => {
+  const { jobs, stop, untilEmpty } = setUp();
+  const body = z.number().transform((id) => {
+    const order = { id, lines: [] as object[] };
+    order.lines.push({ order });
+    return order;
+  });
+  const schema = z.looseObject({ dueAt: z.number(), tries: z.number(), body });
+  await jobs.set('a', job(7));
+  const ran: number[] = [];
+  const onError = (error: unknown) => stop.abort(error);
+  void work(circlet.atomic(jobs.name, { schema }), async ({ id }) => void ran.push(id), stop.signal, {
+    onError,
+  });
+  await expect.poll(() => ran).toEqual([7]);
+  await untilEmpty();
+});
+
 it("jobs run as earlier releases' workers left them", async () => {
   const { jobs, runs, start, untilEmpty } = setUp();
   await jobs.create('0.5.0', { dueAt: 5, tries: 2, body: 5 });

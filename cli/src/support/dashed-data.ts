@@ -17,7 +17,8 @@ export class DashSafeProgram extends Command {
 }
 
 export function unknownOption(word: string): string {
-  return `unknown option ${quoted(word)}. ${ADVICE}`;
+  // The value of an option may be a token.
+  return `unknown option ${quoted(word.replace(/^(--[\w-]+=).+/s, '$1…'))}. ${ADVICE}`;
 }
 
 function faultIn(program: Command, words: readonly string[]): string | undefined {

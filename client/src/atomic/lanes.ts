@@ -95,7 +95,8 @@ export class Lanes {
 /**
  * An increment with a bound comes after the earlier ones that move its counter in another direction, so that a debit cannot
  * fail for overtaking the credit that covers it. Among plain increments, it waits only if it is refused. A semaphore has
- * bounds both ways, and would otherwise send one request at a time.
+ * bounds both ways, and would otherwise send one request at a time. While a debit waits, later debits do not pass it, or they
+ * would take its credit.
  */
 function shareOf(call: 'plain' | 'transaction', increments: readonly Increment[]): Share {
   const opposites = increments
@@ -109,7 +110,12 @@ function shareOf(call: 'plain' | 'transaction', increments: readonly Increment[]
   ];
   return {
     kinds: increments.map(({ field, by }) => `${call} ${Math.sign(by)} ${field}`),
-    follows: call === 'plain' ? ofTransactions : [...plain, ...ofTransactions],
+    whileWaiting: increments.filter(({ isBounded }) => isBounded).map(waitingKindOf),
+    follows: [...(call === 'plain' ? [] : plain), ...ofTransactions, ...increments.map(waitingKindOf)],
     overtakes: call === 'plain' ? plain : [],
   };
+}
+
+function waitingKindOf({ field, by }: Increment): string {
+  return `waiting ${Math.sign(by)} ${field}`;
 }

@@ -74,7 +74,7 @@ describe('transactions that only increment a key', () => {
     expect(names).toEqual([['a', 'b'], ['PUT'], ['c', 'd'], ['d']]);
   });
 
-  it('wait for earlier increments in another direction only if they have a bound', async () => {
+  it('wait for earlier increments in another direction only if they, or a waiting one in their direction, have a bound', async () => {
     const { client, keys, order, rounds } = setUp();
     const add = (id: string, by: number) =>
       client.transaction().create(keys, id, 1).increment(keys, 'tea', by);
@@ -88,7 +88,7 @@ describe('transactions that only increment a key', () => {
     void add('debit', -1).commit();
     void keys.increment('tea', 1, { max: 9 });
     const names = (await rounds()).map((round) => round.map(nameOf).toSorted().join());
-    expect(names).toEqual(['PATCH,a,b,credit,debit', 'c,d,e', 'PATCH']);
+    expect(names).toEqual(['PATCH,a,b,credit', 'c,d,debit,e', 'PATCH']);
   });
 
   it('have a direction for each field', async () => {

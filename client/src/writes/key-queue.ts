@@ -14,6 +14,8 @@ interface Line {
 /** How a task shares a key. */
 export interface Share {
   readonly kinds: readonly string[];
+  /** It is of these kinds too, until it begins. */
+  readonly whileWaiting: readonly string[];
   /** It still waits for the earlier tasks of these kinds. */
   readonly follows: readonly string[];
   /** If it overlaps with earlier tasks of these kinds, it is passed a promise of their end. */
@@ -46,10 +48,12 @@ export class KeyQueue {
     );
     // An aborted task ends early, but its successors must still wait for its predecessors.
     const ended = Promise.allSettled([predecessors, result]).then(() => this.#leave(places));
+    const begun = predecessors.then(() => undefined);
     for (const { line, share } of places) {
       line.all = share ? (line.all?.then(() => ended) ?? ended) : ended;
       if (!share) line.exclusive = ended;
       for (const kind of share?.kinds ?? []) addToKind(line, kind, ended);
+      for (const kind of share?.whileWaiting ?? []) addToKind(line, kind, begun);
     }
     return await result;
   }

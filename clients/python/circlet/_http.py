@@ -220,9 +220,17 @@ class Http:
                     failure._attempts = ATTEMPTS
                 raise failure from cause
         except CircletError as error:
+            # The file may be empty for a moment when the process starts.
+            if error.code == "unauthorized" and "Authorization" not in headers and self._follows_token_file():
+                empty = CircletError("token_failed", "The token file is empty.", transient=True)
+                empty._attempts = ATTEMPTS
+                raise empty from error
             if error.transient:
                 self._avoid(url)
             raise
+
+    def _follows_token_file(self) -> bool:
+        return isinstance(self._token, _EnvironmentToken) and bool(os.environ.get("CIRCLET_TOKEN_FILE"))
 
     def _avoid(self, url: str) -> None:
         with process().mutex:

@@ -56,6 +56,22 @@ class Calls(WithBucket):
                 self.keys.get("k")
         self.assertEqual([each.headers["authorization"][7:] for each in seen], ["old", "old", "new"])
 
+    def test_a_request_is_retried_if_the_token_file_was_still_empty(self) -> None:
+        file = Path(self.enterContext(TemporaryDirectory()), "token")
+        file.touch()
+        self.enterContext(patch.dict("os.environ", CIRCLET_TOKEN_FILE=str(file)))
+        send = httpx.HTTPTransport.handle_request
+
+        def guard(transport: httpx.HTTPTransport, request: httpx.Request) -> httpx.Response:
+            if "authorization" in request.headers:
+                return send(transport, request)
+            file.write_text("token")
+            problem = {"type": "urn:circlet:problem:unauthorized", "code": "unauthorized", "status": 401}
+            return httpx.Response(401, stream=httpx.ByteStream(json.dumps(problem).encode()))
+
+        with patch.object(httpx.HTTPTransport, "handle_request", guard):
+            self.assertIsNone(self.keys.get("k"))
+
     def test_put_if_returns_an_entry_that_the_next_write_can_expect(self) -> None:
         first = self.keys.put_if("k", None, 1, ttl=600)
         assert first
