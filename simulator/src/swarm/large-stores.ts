@@ -28,7 +28,7 @@ const RESTART_MS = 10_000;
  */
 export function withLargeStores(draw: Draw, plan: Plan): Plan {
   const { shape, steps, busyMs } = plan;
-  // The hardware syncs on the node's thread.
+  // The hardware has a model of syncs of its own.
   if (shape.syncMs !== undefined) return plan;
   const canFill =
     busyMs <= BUSY_MS_MAX && !steps.some((step) => step.kind === 'fault' && NEEDS_REAL_ROWS.has(step.fault));
@@ -45,10 +45,11 @@ export class LargeStores {
   readonly options: Pick<WorldOptions, 'hardware' | 'filler'>;
   private readonly fillers = new Map<string, Filler>();
 
-  constructor({ volume, vnodes }: Shape) {
+  constructor({ volume, vnodes, slowPart }: Shape) {
+    const syncMsOf = (pod: string) => (slowPart?.kind === 'disk' && slowPart.node === pod ? slowPart.ms : 1);
     const keys = vnodes * LEAVES * ROWS_PER_LEAF;
     this.options = {
-      ...(volume && { hardware: () => ({ ...volume, syncMs: 1, core: 1, keys }) }),
+      ...(volume && { hardware: (pod: string) => ({ ...volume, syncMs: syncMsOf(pod), core: 1, keys }) }),
       filler: (node) => this.fillers.get(node),
     };
   }

@@ -34,7 +34,7 @@ export function mustSucceed(input: {
   const calm = hasRoomForHints(plan.shape) ? calmOf(input, key.key, call.sentMs) : undefined;
   if (calm?.isUp(call.coordinator) !== true) return false;
   // A change of the topology can make a coordinator send a request again.
-  const enoughMs = plan.network.hopMs <= 1 && calm.isSettled ? 200 : 1_000;
+  const enoughMs = plan.network.hopMs <= 1 && calm.isSettled && !plan.shape.slowPart ? 200 : 1_000;
   if (step.quorum.timeoutMs < enoughMs) return false;
   const nodes = watch.topologies.newest?.topology.members.filter(({ name }) => calm.isUp(name)).length ?? 0;
   const isQuiet = calm.isSettled && areHintsDelivered(input);

@@ -93,6 +93,7 @@ export interface Shape {
   readonly coldReadMs?: number;
   /** With a volume, a node's work takes time, and a read that misses the cache takes `readMs`. */
   readonly volume?: { readonly iops: number; readonly readMs: number };
+  readonly slowPart?: SlowPart;
   /** Whether the first key shares its leaf of the Merkle tree with thousands of rows. */
   readonly hasFullLeaf?: boolean;
   /** Whether the stores merge runs of names, as only larger ones would. */
@@ -103,6 +104,13 @@ export interface Shape {
   readonly wallSkewMs: number;
   /** The largest drift of a pod's clocks: 0.0002 is 200 ppm. */
   readonly drift: number;
+}
+
+/** A node whose syncs, or whose frames in each direction, take `ms`. */
+export interface SlowPart {
+  readonly node: string;
+  readonly kind: 'disk' | 'link';
+  readonly ms: number;
 }
 
 /** Returns the largest error that a wall clock can reach during the plan, in milliseconds. */

@@ -29,6 +29,7 @@ import type { DiskFaults } from './disk-faults.ts';
 import { Faults } from './faults.ts';
 import { Finale, type FinaleOptions } from './finale.ts';
 import { LargeStores } from './large-stores.ts';
+import { slowDownLink } from './slow-part.ts';
 import type { ClientsOptions, PlanKey } from './operation.ts';
 import type { Outcome } from './outcome.ts';
 import type { Plan } from './plan.ts';
@@ -179,6 +180,7 @@ class Run {
     this.story = story;
     const { world } = story;
     world.bus.hopMs = () => drawHopMs(plan, world.random.next);
+    slowDownLink(world, shape.slowPart);
     world.bus.archivesFrames = true;
     const observe = (match: Match, onMessage: OnMessage) => world.tap(watching(match, onMessage), 'watch');
     observe(

@@ -20,6 +20,9 @@ const DEFER_MS = 0.02;
  */
 const TIMER_STEP_MS = 0.001;
 
+/** Linux grants a container its CPU limit anew in each period. */
+const QUOTA_PERIOD_MS = 100;
+
 /**
  * One boot of a pod. All of its work goes through `run`: a frozen process queues the work and does it when it
  * thaws, and a dead process drops it.
@@ -31,6 +34,12 @@ export class Process {
   slowMs = 0;
   /** How long the open commit group has taken. Virtual time stands still in it, but its host must see time pass. */
   busyMs = 0;
+  /** The part of a core that the process may use. Beyond it, the process is throttled until the next period. */
+  cpuLimit = Number.POSITIVE_INFINITY;
+  /** The CPU time that it has spent. */
+  cpuMs = 0;
+  private busyUntilMs = 0;
+  private quota = { period: -1, usedMs: 0 };
   private readonly time: VirtualTime;
   private readonly rate: number;
   private state: 'running' | 'frozen' | 'dead' = 'running';
@@ -70,6 +79,29 @@ export class Process {
 
   get isFrozen(): boolean {
     return this.state === 'frozen';
+  }
+
+  /** How long the work of the last commit group still takes. Its frames and responses leave only then. */
+  get busyForMs(): number {
+    return Math.max(0, this.busyUntilMs - this.time.nowMs);
+  }
+
+  /** Occupies the thread with the work of a commit group, and then with its wait for the disk. */
+  spend(cpuMs: number, waitMs = 0): void {
+    this.cpuMs += cpuMs;
+    let atMs = this.time.nowMs;
+    for (let leftMs = cpuMs; leftMs > 0; ) {
+      const period = Math.floor(atMs / QUOTA_PERIOD_MS);
+      if (period !== this.quota.period) this.quota = { period, usedMs: 0 };
+      const ms = Math.min(leftMs, this.cpuLimit * QUOTA_PERIOD_MS - this.quota.usedMs);
+      this.quota.usedMs += ms;
+      leftMs -= ms;
+      atMs = leftMs > 0 ? (period + 1) * QUOTA_PERIOD_MS : atMs + ms;
+    }
+    this.busyUntilMs = atMs + waitMs;
+    this.busyMs = this.busyForMs;
+    this.time.after(this.busyMs, () => (this.busyMs = 0));
+    this.block(this.busyMs);
   }
 
   run(work: () => void): void {

@@ -98,9 +98,8 @@ export class VirtualBus {
       send: (subject, bytes, token) => {
         if (!endpoint.subscribed || process.isDead) return;
         const { serverBoot } = this;
-        this.hop(id, SERVER, () =>
-          this.atServer(serverBoot, () => this.route(endpoint, subject, bytes, token)),
-        );
+        const route = () => this.atServer(serverBoot, () => this.route(endpoint, subject, bytes, token));
+        this.hop(id, SERVER, route, process.busyForMs);
       },
     };
   }

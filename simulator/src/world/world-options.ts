@@ -46,8 +46,8 @@ export interface WorldOptions {
   readonly commitMs?: (node: string, entries: number) => number;
   /** The longest time that a request waits for its row to be read from the disk, while others pass it. */
   readonly coldReadMs?: number;
-  /** Gives a node a volume, and prices for its work. By default it has no volume, and its events take no time. */
-  readonly hardware?: (node: string) => HardwareOptions;
+  /** Gives a pod a core, and a node a volume too. By default their work takes no time. */
+  readonly hardware?: (pod: string) => HardwareOptions;
   /** Returns the rows that a node has beside the stored ones, for each boot. */
   readonly filler?: (node: string) => Filler | undefined;
   /** An observer of what the storage nodes' events cost. */

@@ -172,7 +172,12 @@ it('the cleanup after a move stalls no request', () => {
   const copies = () =>
     keys.flatMap((key) => world.storage.filter((node) => story.row(node, 'rows', key) !== undefined)).length;
   expect(world.operator.change('n1', { verb: 'join', names: ['n4'] })).toBeUndefined();
-  runUntil(story, () => copies() > 3 * keys.length, 60_000);
+  runUntil(
+    story,
+    () => copies() > 3 * keys.length && world.coordinator('p').ring?.isMoving === false,
+    60_000,
+  );
+  expect(copies()).toBeGreaterThan(3 * keys.length);
   besideRequests(story, () => runUntil(story, () => copies() === 3 * keys.length, 60_000));
 });
 

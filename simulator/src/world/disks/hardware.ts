@@ -4,7 +4,7 @@ import type { StoreUse } from './store-use.ts';
 
 export interface HardwareOptions {
   readonly iops: number;
-  /** How long the sync of a commit blocks the thread. */
+  /** How long the sync of a commit takes. As in production, slow syncs run in the background. */
   readonly syncMs: number;
   /** How long a read takes that misses the cache. 0 means that the store fits in memory. */
   readonly readMs: number;
@@ -21,8 +21,11 @@ const CPU_MS = {
   write: 0.08,
   scan: 0.03,
   scanned: 0.012,
+  group: 0.04,
   commit: 0.2,
 };
+/** After so many commits in a row have waited so long for the disk, the engines sync in the background. */
+const SLOW_SYNC = { ms: 1, inARow: 8 };
 const ROWS_PER_PAGE = 8;
 const HINT_PAGES = 1_024;
 const CACHED_SHARE = 1 / 20;
@@ -31,6 +34,16 @@ const CACHED_PAGES_MAX = 20_000;
 const WRITES_PER_PAGE = 1.125;
 /** A volume that has been idle lets the operations of this much time pass at once. */
 const BURST_MS = 50;
+
+/** What a commit group costs. */
+export interface GroupCost {
+  /** The thread's work, including the reads that block it. */
+  readonly threadMs: number;
+  /** The further wait for the volume. */
+  readonly diskMs: number;
+  /** The ring prefixes that the group has written, if the thread need not wait for their sync. */
+  readonly unsynced: readonly number[] | undefined;
+}
 
 /** The thread, cache and volume of one boot. It turns what a commit group does with its store into time. */
 export class Hardware {
@@ -47,6 +60,8 @@ export class Hardware {
   /** When the volume will have finished the charged operations. */
   private idleAtMs = 0;
   private readonly dirty = new Set<number>();
+  private readonly prefixes: number[] = [];
+  private slowSyncs = SLOW_SYNC.inARow;
   private cache = { newer: new Set<number>(), older: new Set<number>() };
 
   constructor(options: HardwareOptions) {
@@ -70,28 +85,32 @@ export class Hardware {
     let cpuMs = isRequest ? CPU_MS.request : CPU_MS.event;
     cpuMs += gets * CPU_MS.get + writes.length * CPU_MS.write;
     for (const { entries } of scans) cpuMs += CPU_MS.scan + entries.length * CPU_MS.scanned;
-    for (const { table, at } of writes)
+    for (const { table, at } of writes) {
       this.dirty.add(table === 'rows' ? pageOf(at, this.pages) : -1 - pageOf(at, HINT_PAGES));
+      this.prefixes.push(at.prefix);
+    }
     const { coldReads } = this;
     this.coldReads = 0;
     this.spentMs += cpuMs / this.options.core + coldReads * this.options.readMs;
     return coldReads;
   }
 
-  /** Ends the commit group that began at `nowMs`, and returns how long it takes. */
-  endGroup(nowMs: number): number {
+  /** Ends the commit group that began at `nowMs`. */
+  endGroup(nowMs: number): GroupCost {
     const { iops, core, syncMs } = this.options;
-    let threadMs = this.spentMs;
-    if (this.dirty.size > 0) {
-      this.writes += 1 + WRITES_PER_PAGE * this.dirty.size;
-      threadMs += CPU_MS.commit / core + syncMs;
-    }
+    const prefixes = this.prefixes.splice(0);
+    const isWrite = prefixes.length > 0;
+    const threadMs = this.spentMs + (CPU_MS.group + (isWrite ? CPU_MS.commit : 0)) / core;
+    if (isWrite) this.writes += 1 + WRITES_PER_PAGE * this.dirty.size;
     const operations = this.reads + this.writes - this.chargedOperations;
     this.chargedOperations += operations;
     this.idleAtMs = Math.max(this.idleAtMs, nowMs - BURST_MS) + (1000 * operations) / iops;
     this.spentMs = 0;
     this.dirty.clear();
-    return operations === 0 ? threadMs : Math.max(threadMs, this.idleAtMs - nowMs);
+    const diskMs = operations === 0 ? 0 : Math.max(isWrite ? syncMs : 0, this.idleAtMs - nowMs - threadMs);
+    const unsynced = isWrite && this.slowSyncs >= SLOW_SYNC.inARow ? prefixes : undefined;
+    if (isWrite) this.slowSyncs = diskMs > SLOW_SYNC.ms ? this.slowSyncs + 1 : 0;
+    return { threadMs, diskMs, unsynced };
   }
 
   /** Returns whether the row's page had to come from the volume. */

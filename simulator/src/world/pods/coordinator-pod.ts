@@ -1,12 +1,16 @@
 import { Admission } from '@circlet/coordinator/core/admission/admission.ts';
 import type { CoordinatorResponse } from '@circlet/coordinator/core/responses.ts';
 import { Coordinator, type CoordinatorEvent } from '@circlet/coordinator/core/coordinator.ts';
-import type { CoordinatorTimer } from '@circlet/coordinator/core/cycle.ts';
+import type { CoordinatorEffect, CoordinatorTimer } from '@circlet/coordinator/core/cycle.ts';
+import type { Machine } from '@circlet/shared/host/machine.ts';
 import { Host } from '@circlet/shared/host/host.ts';
 import { SIBLINGS_DEFAULT_MAX } from '@circlet/shared/protocol/limits.ts';
 import type { Process } from '../process.ts';
 import { Crash, identityOf, Pod } from './pod.ts';
 import { CLUSTER } from './pod-env.ts';
+
+/** A put then costs a coordinator about 0.15 ms, as in docs/performance.md. */
+const CPU_MS = { request: 0.08, event: 0.02, group: 0.04 };
 
 /** A simulated coordinator. */
 export class CoordinatorPod extends Pod {
@@ -25,7 +29,8 @@ export class CoordinatorPod extends Pod {
   }
 
   protected override boot(process: Process): void {
-    const { options, clusterKey, random, onResponse } = this.env;
+    const { options, clusterKey, random, time, onResponse } = this.env;
+    const core = options.hardware?.(this.name).core;
     const identity = identityOf('coordinator', this.name, random);
     this.host = new Host<CoordinatorEvent, CoordinatorTimer, CoordinatorResponse>({
       ...this.hostOptions(process, identity),
@@ -38,14 +43,18 @@ export class CoordinatorPod extends Pod {
           smallBytesMax: options.smallBytesMax,
           siblingsMax: options.siblingsMax ?? SIBLINGS_DEFAULT_MAX,
         });
-        return this.machine;
+        return core === undefined ? this.machine : metered(this.machine, process, core);
       },
-      respond: onResponse,
+      respond: (id, response) => {
+        if (core === undefined) onResponse(id, response);
+        else time.after(process.busyForMs, () => onResponse(id, response));
+      },
       // A coordinator commits nothing, but can still crash before sending the output of a commit group.
       transaction: {
         begin: () => undefined,
         commit: () => {
           if (this.crashPoint !== undefined) this.die();
+          if (core !== undefined) process.spend(process.busyMs + CPU_MS.group / core);
         },
         rollback: () => undefined,
       },
@@ -61,4 +70,20 @@ export class CoordinatorPod extends Pod {
   protected override onExit(): void {
     this.host = this.machine = undefined;
   }
+}
+
+function metered(
+  coordinator: Coordinator,
+  process: Process,
+  core: number,
+): Machine<CoordinatorEvent, CoordinatorEffect> {
+  return {
+    get mutations() {
+      return coordinator.mutations;
+    },
+    handle: (event, now) => {
+      process.busyMs += ('request' in event ? CPU_MS.request : CPU_MS.event) / core;
+      return coordinator.handle(event, now);
+    },
+  };
 }

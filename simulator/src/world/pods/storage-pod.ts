@@ -174,19 +174,28 @@ export class StoragePod extends Pod {
         } finally {
           store.event = undefined;
           const blockingReads = hardware?.endEvent(use, prefetched !== undefined) ?? 0;
-          process.busyMs = hardware?.spentMs ?? 0;
+          if (hardware !== undefined) process.busyMs = hardware.spentMs;
           options.costs?.handled(this.id, event, use, blockingReads);
         }
       },
     };
   }
 
-  /** Returns how long the commit group takes on the node's hardware. */
-  private endGroup(process: Process): number {
-    const ms = this.hardware?.endGroup(this.env.time.nowMs) ?? 0;
-    process.busyMs = 0;
-    this.env.options.costs?.committed?.(this.id, ms);
-    return ms;
+  /** Charges the commit group to the node's hardware. Returns its sync, if that runs in the background. */
+  private endGroup(process: Process, mayDefer: boolean): PendingSync | undefined {
+    const { time, options } = this.env;
+    if (this.hardware === undefined) return undefined;
+    const { threadMs, diskMs, unsynced } = this.hardware.endGroup(time.nowMs);
+    options.costs?.committed?.(this.id, threadMs + diskMs);
+    const overtaking = mayDefer && unsynced !== undefined ? new Overtaking(unsynced) : undefined;
+    process.spend(threadMs, overtaking === undefined ? diskMs : 0);
+    return (
+      overtaking && {
+        start: (done) => time.after(process.busyForMs + diskMs, () => process.run(() => done(undefined))),
+        finish: () => undefined,
+        mayOvertake: (message) => overtaking.allows(message),
+      }
+    );
   }
 
   /** Closes the store. The exit that follows reopens it for inspection. */
@@ -214,8 +223,7 @@ export class StoragePod extends Pod {
       commit: (_events, mayDefer) => {
         const { crashPoint, store, disk } = this;
         const { syncMs, commitMs } = this.env.options;
-        const workMs = this.endGroup(process);
-        let sync: PendingSync | undefined;
+        let sync = this.endGroup(process, mayDefer);
         if (crashPoint === 'beforeCommit') this.die();
         if (crashPoint === 'inCommit') {
           store.sync();
@@ -225,7 +233,7 @@ export class StoragePod extends Pod {
         } else if (mayDefer && syncMs !== undefined && disk.commitUnsynced !== undefined) {
           sync = this.commitSlowly(process, syncMs);
         } else {
-          const blockedMs = workMs + (commitMs?.(this.name, store.uncommittedEntries) ?? 0);
+          const blockedMs = commitMs?.(this.name, store.uncommittedEntries) ?? 0;
           store.commit();
           if (mayDefer && blockedMs > 0) sync = this.block(process, blockedMs);
         }
@@ -234,7 +242,7 @@ export class StoragePod extends Pod {
         return sync;
       },
       rollback: () => {
-        this.endGroup(process);
+        this.endGroup(process, false);
         this.store.rollback();
       },
     };
