@@ -53,10 +53,9 @@ it('the README and "Try a failure" stay true while NATS stalls and restarts', {
     kill: (name) => sendControl(data, 'kill', name),
     start: (name) => sendControl(data, 'start', name),
   };
-  // These commands do not retry, and a coordinator refuses requests once its only server has been frozen for 2.5 s.
   const faults = new ShortFaults(processes, {
     names: ['nats-0'],
-    stallMsMax: 2_000,
+    stallMsMax: 3_000,
     seed: Date.now() % 2 ** 31,
   });
   try {

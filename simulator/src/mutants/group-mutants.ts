@@ -3,7 +3,6 @@ import type { Mutant, NamedTest } from './mutant.ts';
 const GROUP = 'coordinator/src/core/transactions/group.ts';
 const COPIES = 'coordinator/src/core/transactions/copies.ts';
 const TRANSACTION = 'coordinator/src/core/transactions/transaction.ts';
-const CONSENSUS = 'coordinator/src/core/atomic/consensus.ts';
 
 const scenario = (title: string): NamedTest => ({
   file: 'simulator/src/scenarios/transactions/groups.test.ts',
@@ -165,27 +164,5 @@ export const GROUP_MUTANTS: readonly Mutant[] = [
     from: '2 * (pace ?? tenantPace).attemptMs',
     to: '0',
     killedBy: scenario('is no longer aborted by waiting writes once it is known to be slow'),
-  },
-  {
-    name: 'slow-lead-keeps-its-keys',
-    breaks: 'rule 31: atomic writes are refused although a majority has room',
-    file: CONSENSUS,
-    from: 'withRoom.length >= this.quorum.w',
-    to: 'withRoom.length < 0',
-    killedBy: {
-      file: 'coordinator/src/core/atomic/consensus.test.ts',
-      title: 'a busy lead loses its key if a majority of the owners have room',
-    },
-  },
-  {
-    name: 'busy-owners-take-keys',
-    breaks: 'rule 31: claims add to the load of owners that are all busy',
-    file: CONSENSUS,
-    from: 'withRoom.length >= this.quorum.w',
-    to: 'withRoom.length > 0',
-    killedBy: {
-      file: 'coordinator/src/core/atomic/consensus.test.ts',
-      title: 'a busy lead keeps its key if another owner is busy too',
-    },
   },
 ];

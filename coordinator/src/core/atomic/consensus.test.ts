@@ -53,16 +53,10 @@ it('a write that every lead so far has refused as busy fails without effect', ()
 });
 
 // @rule 31
-it('a busy lead loses its key if a majority of the owners have room', () => {
+it('a lead that was passed over for being late leads again when the others fail', () => {
   const { env, operation } = proposedToA();
+  operation.onStuck(env, 'a', env.lastRequest('a', 'propose').id);
   env.refuse(operation, 'a', 'propose', 'busy');
-  expect(env.requests()).toEqual(['a propose', 'b propose']);
-});
-
-// @rule 31
-it('a busy lead keeps its key if another owner is busy too', () => {
-  const { env, operation, reports } = proposedToA();
-  env.node('c').windows.write.expect(1_000, env.nowMs);
-  env.refuse(operation, 'a', 'propose', 'busy');
-  expect(reports).toMatchObject([{ failure: { code: 'overloaded', outcome: 'none' } }]);
+  for (const node of ['b', 'c']) env.refuse(operation, node, 'propose', 'not_ready');
+  expect(env.requests()).toEqual(['a propose', 'b propose', 'c propose', 'a propose']);
 });

@@ -2,6 +2,7 @@ import { isAtomicKey } from '@circlet/shared/atomic/key.ts';
 import { compareBytes } from '@circlet/shared/codec/bytes.ts';
 import { ListOrder } from '@circlet/shared/protocol/coordinator-node/list-order.ts';
 import { isGone, type ListedName } from '@circlet/shared/protocol/coordinator-node/listing.ts';
+import type { NodeView } from '../cluster/node-view.ts';
 import type { OperationEnv, Operation, OutgoingRequest, Reply, RequestFailure } from '../rpc/operation.ts';
 import { OwnerWait } from '../rpc/owner-wait.ts';
 import { countFor, downAfterOf } from '../request/quorum.ts';
@@ -18,7 +19,7 @@ interface OwnerScan {
   at: number;
   /** The owner has listed every key up to this one. */
   reached: Uint8Array;
-  pending: { readonly id: number; readonly sentMs: number; mayHedge: boolean } | undefined;
+  pending: { readonly id: number; readonly sentMs: number; hedges: number } | undefined;
   /** The owner gets no further list request before this time. */
   nextRequestMs: number;
 }
@@ -28,6 +29,11 @@ interface OwnerScan {
  * owner's time for other work.
  */
 const PACE_MS = 3;
+/**
+ * How many hedge delays an owner may be quiet. The first hedge turns only to owners that have not been slow. For the second,
+ * any that still answers will do.
+ */
+const HEDGE_DELAYS = [1, 4];
 const NO_DELIMITER = new Uint8Array(0);
 
 /**
@@ -54,8 +60,8 @@ export class ListOperation implements Operation {
   private readonly done: (response: ListResponse) => void;
   /** How long an owner may be quiet before others are queried in its place. */
   private hedgeMs = 0;
-  /** The owners that have been quiet for that long. No hedge returns to one, but a failure of the others may. */
-  private readonly hedged = new Set<string>();
+  /** The owners that have been quiet for that long, and when. */
+  private readonly hedged = new Map<string, number>();
   /** The owners to query for each vnode, under the current N. */
   private r = 0;
   private scans: OwnerScan[] = [];
@@ -140,7 +146,6 @@ export class ListOperation implements Operation {
     );
     for (const scan of silent) {
       this.silent.set(scan.node, env.nowMs);
-      env.node(scan.node).readShare.recordLag(env.nowMs);
       this.replace(env, scan);
     }
     for (const scan of this.scans.filter((each) => env.nowMs >= this.hedgeTimeMs(env, each)))
@@ -165,24 +170,28 @@ export class ListOperation implements Operation {
 
   /** A node that still sends other replies is only busy, and a hedge would add to the load. */
   private hedgeTimeMs(env: OperationEnv, { node, pending }: OwnerScan): number {
-    if (pending?.mayHedge !== true) return Number.POSITIVE_INFINITY;
-    return Math.max(pending.sentMs, env.node(node).heardMs) + this.hedgeMs;
+    if (pending === undefined) return Number.POSITIVE_INFINITY;
+    const delays = HEDGE_DELAYS[pending.hedges] ?? Number.POSITIVE_INFINITY;
+    return Math.max(pending.sentMs, env.node(node).heardMs) + delays * this.hedgeMs;
   }
 
-  /** Gives the vnodes of a quiet owner to others, if each has one. Later pages and gets avoid the owner. */
+  /** Gives the vnodes of a quiet owner to others, if each has one. */
   private hedge(env: OperationEnv, scan: OwnerScan): void {
     const { node, vnodes, pending } = scan;
-    if (pending !== undefined) pending.mayHedge = false;
-    this.hedged.add(node);
-    env.node(node).readShare.recordLag(env.nowMs);
-    const hasSpare = (vnode: number) =>
-      env.preferences(vnode).owners.some((owner) => {
-        const view = env.node(owner);
-        const isUntried = this.tried.get(vnode)?.has(owner) !== true && !this.hedged.has(owner);
-        return isUntried && view.isUsable(env.nowMs) && !view.readShare.isLagging(env.nowMs, view.heardMs);
-      });
+    const isFirst = pending === undefined || pending.hedges++ === 0;
+    this.hedged.set(node, env.nowMs);
+    const isAvoided = ({ name, isSlow, pace, heardMs }: NodeView): boolean =>
+      isFirst
+        ? isSlow || this.hedged.has(name)
+        : pace.isHung || heardMs <= (this.hedged.get(name) ?? -Infinity);
+    const avoided = new Set(env.members.filter(isAvoided).map(({ name }) => name));
+    const isSpare = (vnode: number, owner: string): boolean =>
+      this.tried.get(vnode)?.has(owner) !== true &&
+      !avoided.has(owner) &&
+      env.node(owner).isUsable(env.nowMs);
+    const hasSpare = (vnode: number) => env.preferences(vnode).owners.some((owner) => isSpare(vnode, owner));
     if (![...vnodes].every(hasSpare)) return;
-    this.replace(env, scan, this.hedged);
+    this.replace(env, scan, avoided);
     for (const vnode of vnodes) this.tried.get(vnode)?.delete(node);
   }
 
@@ -371,7 +380,7 @@ export class ListOperation implements Operation {
     scan.pending = {
       id: env.sendRequest(this, scan.node, this.requestFor(env, scan), this.deadlineMs),
       sentMs: env.nowMs,
-      mayHedge: true,
+      hedges: 0,
     };
     scan.nextRequestMs = env.nowMs + PACE_MS;
   }

@@ -1,5 +1,4 @@
 import { assert } from '@circlet/shared/assert.ts';
-import type { ReadReply } from '@circlet/shared/protocol/coordinator-node/replica.ts';
 import { positionOf, vnodeOf } from '@circlet/shared/ring/position.ts';
 import type { Quorum } from '../client.ts';
 import type { Operation, OperationEnv } from '../rpc/operation.ts';
@@ -98,18 +97,6 @@ export class Queries {
     return contact !== undefined && contact.open > 0 && !contact.isOverdue;
   }
 
-  /** Records what a reply says about its node, for the plans of later reads. */
-  rateNode(env: OperationEnv, { node, isOverdue, sentMs }: Contact, { content }: ReadReply): void {
-    if (isOverdue && this.isNearest(env, node))
-      env.node(node).readShare.recordLateNearReply(env.nowMs - sentMs, env.nowMs);
-    if (content === 'suspect') env.node(node).readShare.recordLag(env.nowMs);
-  }
-
-  /** Whether the node is in the coordinator's zone, and some owner is not. */
-  private isNearest(env: OperationEnv, node: string): boolean {
-    return !env.node(node).isFar && this.replies.owners.some((name) => env.node(name).isFar);
-  }
-
   // ---- nodes that refuse, are slow or are absent ----
 
   /** Makes up for a node that refused its request or let it time out. */
@@ -145,11 +132,7 @@ export class Queries {
    * arrived. Only that second state needs the hedge budget, since digests add at most N - R small replies.
    */
   private hedge(env: OperationEnv): void {
-    for (const contact of this.replies.contacts) {
-      if (contact.isOverdue || contact.reply !== undefined) continue;
-      contact.isOverdue = true;
-      env.node(contact.node).readShare.recordLag(env.nowMs);
-    }
+    for (const contact of this.replies.contacts) contact.isOverdue ||= contact.reply === undefined;
     const lacksState = !this.hedged && !this.replies.hasState;
     if (this.hasSpares) {
       this.querySpares(env, lacksState && this.spendHedge(env) ? 'state' : 'digest');

@@ -56,9 +56,9 @@ describe('the owners that a read begins with', () => {
     ]);
   });
 
-  it('an owner that is clearly slower gets only a digest request every 100 ms', () => {
+  it('a slow owner gets only a digest request every 100 ms', () => {
     const env = busy();
-    addLatencies(env, { a: 30, b: 2, c: 3 });
+    env.node('a').pace.isLate = true;
     expect([1, 99, 100, 101].map((nowMs) => requestsAt(env, nowMs))).toEqual([
       'b state, c digest',
       'b state, c digest',
@@ -67,15 +67,10 @@ describe('the owners that a read begins with', () => {
     ]);
   });
 
-  it('an owner that was late is avoided until 200 ms have passed and it has sent a message', () => {
-    const read = begin({}, busy());
-    const { env, operation } = read;
-    env.replyToRead(operation, 'b', X);
-    env.advance(operation, 20);
-    const isSource = (nowMs: number) => requestsAt(env, nowMs).includes('a state');
-    expect([21, 22, 300, 301].map(isSource)).toEqual([false, false, false, false]);
-    env.node('a').heardMs = 302;
-    expect(isSource(302)).toBe(true);
+  it('a read that needs a slow owner requests the state from another', () => {
+    const env = busy();
+    env.node('a').pace.isLate = true;
+    expect(begin({ r: 3 }, env).env.requests()).toEqual(['a digest', 'b state', 'c digest']);
   });
 });
 

@@ -62,16 +62,6 @@ describe('quorum reads', () => {
     expect(env.requests()).toHaveLength(3);
   });
 
-  it('a read requests the state from the fastest owner, unless the difference is noise', () => {
-    const env = new ScriptedEnv();
-    for (let i = 0; i < 20; i++) {
-      env.node('a').reads.add(30);
-      env.node('b').reads.add(3);
-      env.node('c').reads.add(2);
-    }
-    expect(begin({}, env).env.requests()).toEqual(['a digest', 'b state', 'c digest']);
-  });
-
   it('the context of a read covers exactly the siblings that it returns', () => {
     const read = begin();
     const { env, operation } = read;

@@ -64,7 +64,6 @@ export class ReadOperation implements Operation {
     if (reply.kind === 'oversize') this.onOversize(env, reply.bytes);
     if (contact === undefined || reply.kind !== 'readReply') return;
     this.replies.recordReply(contact, reply);
-    this.queries.rateNode(env, contact, reply);
     if (!this.replies.isUnanimous) this.queries.querySpares(env, 'digest');
     this.evaluate(env);
   }
@@ -131,7 +130,6 @@ export class ReadOperation implements Operation {
     if (contact === undefined) return;
     this.replies.recordFailure(contact, failure);
     if (failure === 'unreachable') env.count('read_unreachable');
-    env.node(node).readShare.recordLag(env.nowMs);
     if (this.phase === 'reading') this.queries.replace(env);
     this.evaluate(env);
   }

@@ -79,6 +79,7 @@ export class Poller {
     const { clusterState, unanswered, cycle } = this.env;
     if (this.position !== undefined) return false;
     if (!clusterState.isUsable(this.node)) return !clusterState.isSettled;
+    if (clusterState.node(this.node).pace.isOftenLate) return false;
     const silence = unanswered.get(this.node);
     if (silence === undefined || silence.boot !== clusterState.node(this.node).boot) return true;
     return cycle.nowMs < silence.sinceMs + POSITION_WAIT_MS;

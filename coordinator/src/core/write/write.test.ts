@@ -3,6 +3,7 @@ import { type KeyState, stateOfOnly } from '@circlet/shared/causality/key-state.
 import { encodeState } from '@circlet/shared/causality/state-codec.ts';
 import { describe, expect, it, vi } from 'vitest';
 import type { Quorum } from '../client.ts';
+import { nodeReport } from '../../../testing/node-report.ts';
 import {
   dotOf,
   idOf,
@@ -61,21 +62,13 @@ describe('quorum writes', () => {
     }
   });
 
-  it('a write is led by a clearly faster owner, and otherwise by the first', () => {
-    const env = new ScriptedEnv();
-    for (let i = 0; i < 20; i++) {
-      env.node('a').writes.add(3);
-      env.node('b').writes.add(2);
-      env.node('c').writes.add(1.5);
-    }
-    expect(begin({}, env).env.requests()).toEqual(['a lead']);
-    const slowLead = new ScriptedEnv();
-    for (let i = 0; i < 20; i++) {
-      slowLead.node('a').writes.add(40);
-      slowLead.node('b').writes.add(2);
-      slowLead.node('c').writes.add(1.5);
-    }
-    expect(begin({}, slowLead).env.requests()).toEqual(['b lead']);
+  it('a write is led by the first owner that is not slow, and otherwise by the first', () => {
+    const leads = [[], ['a'], ['a', 'b', 'c']].map((slow) => {
+      const env = new ScriptedEnv();
+      for (const name of slow) env.node(name).pace.isLate = true;
+      return begin({}, env).env.requests().join();
+    });
+    expect(leads).toEqual(['a lead', 'b lead', 'a lead']);
   });
 });
 
@@ -89,6 +82,16 @@ describe('writes with unavailable owners', () => {
       ['d', 0b001],
       ['e', 0b100],
     ]);
+  });
+
+  it('a write uses an owner that has come back before it fails', () => {
+    const write = begin({}, new ScriptedEnv(['a', 'b']));
+    const { env, operation } = write;
+    env.replyToLead(operation, 'a');
+    env.node('c').recordHeartbeatAck(nodeReport(), 0);
+    env.refuse(operation, 'b', 'merge', 'unreachable');
+    expect(failure(write)).toEqual([]);
+    expect(env.requests()).toEqual(['a lead', 'b merge', 'c merge']);
   });
 
   it('a fallback leads a write when no owner is available, but only in sloppy mode', () => {

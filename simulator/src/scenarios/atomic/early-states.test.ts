@@ -107,6 +107,7 @@ it("the vote of a restarted lead does not count for its earlier boot's state", (
   proposals.replay();
   world.thaw('p');
   expect(world.until(() => votes.seen > 0, 1_000)).toBeDefined();
+  world.tap({ to: key.A, kind: 'propose' }, 'drop');
   for (const held of [ack, lost, votes]) held.release();
   expect(nameOf(key.result(write))).not.toBe('written');
 });

@@ -34,11 +34,11 @@ it.each([
   const { story, load } = afterAbsence(perSecond, storage);
   const missed = story.hints();
   expect(missed).toBeGreaterThan(1_000);
-  const failures = () => ({ ...load.counts, written: 0, 'overloaded, none': 0 });
-  // A few writes can time out while the node is away.
-  const before = failures();
   story.world.start('n1');
   load.run(perSecond, times * ABSENCE_MS);
   expect(story.hints()).toBeLessThan(missed / 20);
-  expect(failures()).toEqual(before);
+  // A write can time out if two of its owners lag by seconds.
+  const { written = 0, 'overloaded, none': _refused, 'timeout, unknown': late = 0, ...others } = load.counts;
+  expect(others).toEqual({});
+  expect(late).toBeLessThan(written / 10_000);
 });

@@ -1,4 +1,4 @@
-// A machine that hangs keeps its connections, so only its silence shows the fault. Slowness must not be taken for it.
+// A machine that hangs keeps its connections, so only its silence shows the fault.
 
 import { expect, it } from 'vitest';
 import { Story } from '../story.ts';
@@ -14,15 +14,15 @@ function loaded(kind: WriteKind) {
 }
 
 // @rule 14
-it.each(KINDS)('a frozen node holds no %s write for much over half a second', (kind) => {
+it.each(KINDS)('a frozen node holds no %s write for a tenth of a second', (kind) => {
   const { world, load } = loaded(kind);
   world.freeze('n2');
   load.run(100, 1_000);
   load.finish();
   expect(load.counts).toEqual({ written: 130 });
-  expect(load.slowestMs).toBeLessThan(520);
+  expect(load.slowestMs).toBeLessThan(100);
   // Only the writes from before the verdict went to the frozen lead.
-  expect(world.logCount('write_led_again') + world.logCount('atomic_lead_replaced')).toBeLessThan(25);
+  expect(world.logCount('write_led_again') + world.logCount('atomic_lead_replaced')).toBeLessThan(5);
 });
 
 it.each(KINDS)('%s writes that a frozen NATS server swallowed go on once its clients have moved', (kind) => {
@@ -49,27 +49,14 @@ it('no write is led twice when most nodes pause together', () => {
   expect(world.logCount('write_led_again')).toBe(0);
 });
 
-it('a node that is always slow keeps the lead of its atomic keys', () => {
-  const commitMs = (node: string, entries: number) => (node === 'n2' && entries > 0 ? 400 : 0);
-  const story = new Story({ seed: 1, storage: 3, coordinators: 1, commitMs });
-  const load = new SteadyLoad(story, 'atomic');
-  for (let i = 0; i < 30; i++) {
-    load.run(100, 10);
-    load.run(0, 300);
-  }
-  load.finish();
-  expect(load.counts).toEqual({ written: 30 });
-  expect(story.world.logCount('atomic_lead_replaced')).toBe(0);
-});
-
 it('a write that needs every owner waits for one that has been found hung', () => {
   const { story, world, load } = loaded('plain');
   world.freeze('n2');
   load.run(100, 700);
-  expect(world.coordinator('p').node('n2').isHung).toBe(true);
+  expect(world.coordinator('p').node('n2').pace.isHung).toBe(true);
   const put = story.put('p', 'v', { w: 3 });
   world.run(100);
   world.thaw('n2');
   story.written(put);
-  expect(world.coordinator('p').node('n2').isHung).toBe(false);
+  expect(world.coordinator('p').node('n2').pace.isHung).toBe(false);
 });

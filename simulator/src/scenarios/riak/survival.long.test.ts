@@ -125,7 +125,7 @@ describe('a slow replica', () => {
       expect(leader()).toBe(B);
     }
     slow.stop();
-    for (let i = 0; i < 300; i++) put();
+    world.run(12_000);
     expect(put()).toBeLessThan(10);
     expect(leader()).toBe(A);
     expect(story.found(story.get('q')).values).toEqual(['X']);
@@ -145,7 +145,7 @@ describe('an overloaded node', () => {
     world.freeze(A);
     for (const via of ['p', 'q']) story.put(via, 'X', { key: keyNamed('first') });
     world.run(800);
-    expect(['p', 'q'].map((via) => world.coordinator(via).node(A).isHung)).toEqual([true, true]);
+    expect(['p', 'q'].map((via) => world.coordinator(via).node(A).pace.isHung)).toEqual([true, true]);
     const calls = Array.from({ length: 12_000 }, (_, i) => {
       if (i % 100 === 0) world.run(1);
       return story.put(i % 2 === 0 ? 'p' : 'q', `value ${i}`, { key: key(i), w: 3, timeoutMs: 20_000 });

@@ -140,8 +140,8 @@ describe('a listing', () => {
     const story = inThreeZones(6, { vnodes: 16 });
     const requests = requestsOf(story, 'k');
     costOf(story, 30, requests.put);
+    costOf(story, 30, requests['page of 10 keys']);
     story.world.slow(ownerIn(story, zone), 50);
-    story.world.run(1_500);
     expect(costOf(story, 50, requests['page of 10 keys']).ms).toBeLessThan(5);
   });
 
