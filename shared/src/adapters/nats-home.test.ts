@@ -7,12 +7,21 @@ const MEMBERS = ['storage-0', 'storage-1', 'storage-2'];
 /** A process that is connected to nats-0, in virtual time. */
 function processWith(name: string, zone?: string) {
   const zones: Record<string, string> = zone ? { 'nats-0': 'a', 'nats-1': 'b', 'nats-2': 'c' } : {};
-  const bus = { server: 'nats-0', zones, visits: 0, down: '', answering: new Map<string, string[]>() };
+  const bus = {
+    server: 'nats-0',
+    zones,
+    visits: 0,
+    down: '',
+    answering: new Map<string, string[]>(),
+    pingMs: (_server: string): number => 1,
+    moves: 0,
+  };
   const links = new Map(
     SERVERS.map((server) => [
       server,
       {
         server,
+        pingMs: async () => bus.pingMs(server),
         get zone() {
           return zones[server];
         },
@@ -29,7 +38,11 @@ function processWith(name: string, zone?: string) {
         bus.visits++;
         return [...links.values()].filter((link) => link !== here && link.server !== bus.down);
       },
-      moveTo: async ({ server }) => void (bus.server = server),
+      visitAgain: async (link) => link,
+      moveTo: async ({ server }) => {
+        bus.server = server;
+        bus.moves++;
+      },
       leave: () => Promise.resolve(),
       nameOf: ({ server }) => server,
       nowMs: Date.now,
@@ -58,13 +71,13 @@ it.each(MEMBERS)('%s moves to the server of its zone, and then looks no further'
 });
 
 it.each(MEMBERS)(
-  '%s starts while the server of its zone is away, and uses it ten seconds after it is back',
+  '%s starts while the server of its zone is away, and uses it about ten seconds after it is back',
   async (name) => {
     const bus = processWith(name, 'c');
     bus.down = 'nats-2';
     await pass(15);
     bus.down = '';
-    await pass(10);
+    await pass(12);
     expect(bus.server).toBe('nats-2');
   },
 );
@@ -95,7 +108,7 @@ it.each([
   await pass(120);
   expect(bus.server).toBe('nats-0');
   Object.assign(bus, { down: '', answering: new Map() });
-  await pass(11);
+  await pass(12);
   expect(bus.server).toBe('nats-2');
 });
 
@@ -116,3 +129,30 @@ it.each(['c', 'without a server'])(
     expect(returns).toBeLessThan(12);
   },
 );
+
+it('a process leaves a server that is far slower than the others, and returns only when it has recovered', async () => {
+  const bus = processWith('storage-0', 'a');
+  await pass(20);
+  bus.pingMs = (server) => (server === 'nats-0' ? 40 : 1);
+  await pass(5);
+  expect(bus.server).not.toBe('nats-0');
+  await pass(600);
+  expect(bus.moves).toBe(1);
+  bus.pingMs = () => 1;
+  await pass(12);
+  expect(bus.server).toBe('nats-0');
+});
+
+it('a process whose pings of all servers are slow stays where it is', async () => {
+  const bus = processWith('storage-0', 'a');
+  bus.pingMs = (server) => (server === 'nats-0' ? 60 : 25);
+  await pass(600);
+  expect(bus.moves).toBe(0);
+});
+
+it('a process returns ever more rarely to a server that is slow only while it is used', async () => {
+  const bus = processWith('storage-0', 'a');
+  bus.pingMs = (server) => (server === 'nats-0' && bus.server === server ? 40 : 1);
+  await pass(3_600);
+  expect(bus.moves).toBeLessThan(22);
+});

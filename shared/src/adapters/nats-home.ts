@@ -5,6 +5,13 @@ import { isMajority } from './nats-server-choice.ts';
 interface ZonedLink {
   readonly server: string;
   readonly zone: string | undefined;
+  pingMs(): Promise<number>;
+}
+
+export interface HomingPort<Link> extends Omit<ScoutPort<Link>, 'moveTo'> {
+  /** Opens a second connection to the link's server, unless that fails. */
+  visitAgain(link: Link): Promise<Link | undefined>;
+  moveTo(link: Link, why: 'returned' | 'slow'): Promise<void>;
 }
 
 type Options = Pick<NatsOptions, 'servers' | 'name' | 'zone'>;
@@ -15,6 +22,12 @@ const LOOK_MS = 10_000;
 const SEARCH_MS = 60_000;
 /** How long a process stays away from its home. That grows with each return, in case the server keeps failing. */
 const AWAY_MS = { min: 3_000, factor: 4, max: 600_000 } as const;
+/** A server is far slower than another if its typical ping takes `times` as long, and `ms` more. */
+const SLOWER = { times: 3, ms: 10 } as const;
+/** The number of ticks whose pings decide whether to compare the servers. */
+const RECENT_PINGS = 5;
+/** The pings of a comparison. Their pause is no divisor of a CPU quota's period. */
+const COMPARISON = { pings: 15, pauseMs: 37 } as const;
 
 /** Returns the same server at every start. Processes with consecutive names get different ones. */
 export function serverFor(name: string, servers: readonly string[]): string | undefined {
@@ -26,12 +39,15 @@ export function serverFor(name: string, servers: readonly string[]): string | un
  * Returns the process to its home server: one in its own zone, or else the one that its name picks. Without that, the
  * restart of a server would move its processes away for good.
  *
- * It only ever moves to a server through which all members answer that answer now. Leaving a bad server is the job of
- * the transport and the scout.
+ * It also leaves a server that is lastingly far slower than another, and does not return to it while that lasts. The
+ * coordinator's verdict on nodes cannot help there, because all of them look equally slow.
+ *
+ * It only ever moves to a server through which all members answer that answer now. Leaving a server that has failed is the
+ * job of the transport and the scout.
  */
 export class Homing<Link extends ZonedLink> {
   private readonly options: Options;
-  private readonly port: ScoutPort<Link>;
+  private readonly port: HomingPort<Link>;
   /** The zone that each address has last told. */
   private readonly zones = new Map<string, string | undefined>();
   private timer: NodeJS.Timeout | undefined;
@@ -42,8 +58,9 @@ export class Homing<Link extends ZonedLink> {
   private lookedMs = Number.NEGATIVE_INFINITY;
   /** A server was away at the last look. It may come back in this zone, wherever it was before. */
   private hasMissedServer = false;
+  private pings: { readonly link: Link; readonly ms: number }[] = [];
 
-  constructor(options: Options, port: ScoutPort<Link>) {
+  constructor(options: Options, port: HomingPort<Link>) {
     this.options = options;
     this.port = port;
     this.seenMs = { home: port.nowMs(), away: port.nowMs() };
@@ -57,7 +74,9 @@ export class Homing<Link extends ZonedLink> {
 
   private schedule(): void {
     if (this.isStopped || this.options.servers.length < 2) return;
-    this.timer = setTimeout(() => void this.tick().then(() => this.schedule()), TICK_MS).unref();
+    // Without jitter, the pings could all fall into the moments in which a throttled server runs.
+    const ms = TICK_MS * (1 - Math.random() / 10);
+    this.timer = setTimeout(() => void this.tick().then(() => this.schedule()), ms).unref();
   }
 
   private get nearServers(): readonly string[] {
@@ -84,7 +103,15 @@ export class Homing<Link extends ZonedLink> {
     const isDue = isHome
       ? isSearching && nowMs - this.lookedMs >= (this.hasMissedServer ? LOOK_MS : SEARCH_MS)
       : nowMs - seenMs.home >= this.awayMs && nowMs - this.lookedMs >= LOOK_MS;
-    if (isDue) await this.look(link, members);
+    const mayBeSlow = (await this.mayBeSlow(link)) && nowMs - this.lookedMs >= LOOK_MS;
+    if (isDue || mayBeSlow) await this.look(link, members);
+  }
+
+  /** Pings are also slow if this process is busy, so only a comparison can tell. */
+  private async mayBeSlow(link: Link): Promise<boolean> {
+    const earlier = this.pings.filter((ping) => ping.link === link).slice(1 - RECENT_PINGS);
+    this.pings = [...earlier, { link, ms: await link.pingMs() }];
+    return 2 * this.pings.filter(({ ms }) => ms > SLOWER.ms).length > RECENT_PINGS;
   }
 
   private async look(link: Link, members: readonly string[]): Promise<void> {
@@ -95,21 +122,53 @@ export class Homing<Link extends ZonedLink> {
     this.hasMissedServer = this.options.servers.some((server) => !seen.has(server));
     const lastHome = this.home;
     for (const { server, zone } of visited) this.zones.set(server, zone);
-    const home = visited.find(({ server }) => server === this.home);
-    const isReturning = home !== undefined && (await this.isAsGood(home, link, members));
-    if (isReturning) this.seenMs.home = port.nowMs();
-    if (isReturning && home.server === lastHome)
+    const move = await this.choose(link, visited);
+    const to = move !== undefined && (await this.isAsGood(move.to, link, members)) ? move.to : undefined;
+    if (to?.server === this.home) this.seenMs.home = port.nowMs();
+    if (to !== undefined && to.server === this.home && to.server === lastHome)
       this.awayMs = Math.min(AWAY_MS.max, AWAY_MS.factor * this.awayMs);
     await Promise.all(
-      visited.map((other) => (isReturning && other === home ? port.moveTo(other) : port.leave(other))),
+      visited.map((other) => (move && other === to ? port.moveTo(other, move.why) : port.leave(other))),
     );
   }
 
-  private async isAsGood(home: Link, link: Link, members: readonly string[]): Promise<boolean> {
+  private async choose(
+    link: Link,
+    visited: readonly Link[],
+  ): Promise<{ readonly to: Link; readonly why: 'returned' | 'slow' } | undefined> {
+    if (visited.length === 0) return undefined;
+    // A ping on the link in use would wait behind this process's own frames.
+    const again = await this.port.visitAgain(link);
+    if (again === undefined) return undefined;
+    const [hereMs = 0, ...othersMs] = await Promise.all([again, ...visited].map(typicalPingMs));
+    await this.port.leave(again);
+    const fastestMs = Math.min(hereMs, ...othersMs);
+    const isSlow = (ms = Infinity): boolean => ms > SLOWER.times * fastestMs + SLOWER.ms;
+    const fast = visited.filter((_, i) => !isSlow(othersMs[i]));
+    const home = fast.find(({ server }) => server === this.home);
+    if (home !== undefined) return { to: home, why: 'returned' };
+    const server = serverFor(
+      this.options.name,
+      fast.map((other) => other.server),
+    );
+    const to = isSlow(hereMs) ? fast.find((other) => other.server === server) : undefined;
+    return to && { to, why: 'slow' };
+  }
+
+  private async isAsGood(other: Link, link: Link, members: readonly string[]): Promise<boolean> {
     const { port } = this;
-    const [there, here] = await Promise.all([port.call(home, members), port.call(link, members)]);
+    const [there, here] = await Promise.all([port.call(other, members), port.call(link, members)]);
     if (there === undefined || here === undefined || this.isStopped || port.current() !== link) return false;
     // A process that is cut off has lost frames, so the scout must move it.
     return isMajority(here, members) && [...here].every((name) => there.has(name));
   }
+}
+
+async function typicalPingMs(link: ZonedLink): Promise<number> {
+  const pings: number[] = [];
+  while (pings.length < COMPARISON.pings) {
+    pings.push(await link.pingMs());
+    await new Promise((wake) => setTimeout(wake, COMPARISON.pauseMs).unref());
+  }
+  return pings.toSorted((a, b) => a - b)[COMPARISON.pings >> 1] ?? Infinity;
 }

@@ -56,6 +56,7 @@ export class Link {
   private isSubscriptionDenied = false;
   private isConfirmed = false;
   private isPinging = false;
+  private endPing: (() => void) | undefined;
   private received = 0;
   private silentProbes = 0;
 
@@ -99,6 +100,17 @@ export class Link {
     return this.isLost || this.trouble !== undefined ? undefined : answered;
   }
 
+  /** Returns how long the server takes to answer a ping. It is infinite if the connection ends first. */
+  async pingMs(): Promise<number> {
+    if (this.isLost) return Number.POSITIVE_INFINITY;
+    const beganMs = performance.now();
+    const isAnswered = await new Promise<boolean>((resolve) => {
+      this.endPing = () => resolve(false);
+      void this.roundTrip().then(resolve);
+    });
+    return isAnswered ? performance.now() - beganMs : Number.POSITIVE_INFINITY;
+  }
+
   /** Subscribes. The round trip proves that the server has handled the subscriptions. */
   async confirm(): Promise<'subscribed' | 'denied' | 'lost'> {
     if (!this.connection.isClosed()) this.subscriptions = this.subscribe(this.options);
@@ -136,6 +148,7 @@ export class Link {
     this.isLost = true;
     clearInterval(this.prober);
     this.lost.resolve();
+    this.endPing?.();
     this.listener.changed(this);
     await this.connection.close();
   }

@@ -91,7 +91,7 @@ interface Hold {
  *     connection lost                 hold frames; dial any server; subscribe; send there. Down only if none accepts in time.
  *     server cut off from the nodes   as for a stalled one, to the server that {@link Scout} has found
  *     lame duck, or server stalled    dial another; subscribe; send there; leave the old one. The bus never goes down.
- *     away from the home server       the same, once {@link Homing} has found that server sound
+ *     away from home, or server slow  the same, to the server that {@link Homing} has found sound
  *     stalled, and no other server    keep the connection and its frames until the server responds or the pings time out
  */
 class FailoverTransport implements NatsTransport {
@@ -186,7 +186,11 @@ class FailoverTransport implements NatsTransport {
       nowMs: () => performance.now(),
     };
     this.scout = new Scout(options, port);
-    this.homing = new Homing(options, { ...port, moveTo: (link) => this.adopt(link, listener, 'returned') });
+    this.homing = new Homing(options, {
+      ...port,
+      visitAgain: (link) => this.visitAgain(link, listener),
+      moveTo: (link, why) => this.adopt(link, listener, why),
+    });
   }
 
   send(subject: string, frame: Uint8Array, token: number): void {
@@ -288,6 +292,14 @@ class FailoverTransport implements NatsTransport {
     return [...byId.values()].slice(1);
   }
 
+  private async visitAgain({ server }: Link, listener: TransportListener): Promise<Link | undefined> {
+    const [visit] = await Promise.allSettled([connectTo(server, this.options, MOVE_GREETING_MS)]);
+    // If the server has failed, the link in use notices that.
+    return visit.status === 'fulfilled'
+      ? this.open({ server, connection: visit.value }, listener)
+      : undefined;
+  }
+
   /** Hides a lost connection from the machine for a moment, because another server will probably take over. */
   private beginHold(lost: Link): void {
     this.current = undefined;
@@ -341,7 +353,7 @@ class FailoverTransport implements NatsTransport {
     this.advertisedBy(link);
     const reason = previous === undefined ? 'lost' : (previous.trouble ?? why);
     // The old server still delivers what it was given.
-    const isLossless = reason === 'lame_duck' || reason === 'returned';
+    const isLossless = ['lame_duck', 'returned', 'slow'].includes(reason);
     if (previous === undefined ? this.wasDown : !isLossless) this.regainedMs = performance.now();
     const hold = this.endHold();
     if (previous === undefined && hold === undefined) {
