@@ -165,6 +165,12 @@ export const nodesSchema = z
           .describe(
             'The last time that this node found a majority of the replicas of some vnodes to have lost data, with the nodes that lost it. Atomic keys of those vnodes may have gone back to earlier values.',
           ),
+        slow: z
+          .object({ replyMs: z.int(), othersMs: z.int() })
+          .optional()
+          .describe(
+            'Present while the node is so much slower than the others that this coordinator sends requests around it: the longest recent wait for its reply, and the time within which a typical node nearly always replies.',
+          ),
         backlog: z
           .int()
           .optional()

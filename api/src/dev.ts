@@ -8,8 +8,9 @@ export const DEMO_BUCKET = 'break-it';
 export const DEMO_CART = 'cart';
 export const DEMO_COUNTERS: readonly string[] = Array.from({ length: 24 }, (_, i) => `key-${i + 1}`);
 
-/** A replica that is `cut-off` runs, but the bus drops every frame to and from it. */
-export const REPLICA_STATES = ['running', 'stopped', 'cut-off'] as const;
+/** A replica that is `cut-off` runs, but the bus drops every frame to and from it. The frames of a `slow` one are delayed. */
+export const REPLICA_STATES = ['running', 'stopped', 'cut-off', 'slow'] as const;
+export const SLOW_REPLICA_MS = 300;
 export type ReplicaState = (typeof REPLICA_STATES)[number];
 
 export interface DevCluster {
@@ -25,6 +26,8 @@ export interface DevReplica {
   readonly membership: 'none' | 'joining' | 'active' | 'leaving' | 'refilling';
   /** Whether the coordinator sends it requests. This lags behind `state`. */
   readonly isUsable: boolean;
+  /** Whether the coordinator sends requests around it. */
+  readonly isAvoided: boolean;
   /** The hints that it holds, of all buckets. */
   readonly hints: readonly { readonly target: string; readonly keys: number }[];
   /** By demo key. A key that the replica neither owns nor stores is left out. */

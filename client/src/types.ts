@@ -374,6 +374,8 @@ export interface NodeInfo {
   readonly freeBytes?: number | undefined;
   /** The engine of the node's store, such as `sqlite` or `rocksdb`. */
   readonly engine?: string | undefined;
+  /** Present while requests go around the node: the longest recent wait for its reply, and the usual limit of the others. */
+  readonly slow?: { readonly replyMs: number; readonly othersMs: number } | undefined;
   /** Present while the node is behind after an absence: the hints and rows that the other nodes have yet to send it. */
   readonly backlog?: number | undefined;
   /** The zone of the node's NATS server, if that is not the node's own. */

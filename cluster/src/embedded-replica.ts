@@ -1,4 +1,4 @@
-import type { ReplicaState } from '@circlet/api/dev.ts';
+import { type ReplicaState, SLOW_REPLICA_MS } from '@circlet/api/dev.ts';
 import type { MemoryBus } from '@circlet/shared/adapters/memory-bus.ts';
 import type { Transport } from '@circlet/shared/host/ports.ts';
 import { StoragePod, type StoragePodOptions } from '@circlet/storage/pod.ts';
@@ -22,8 +22,8 @@ const SETTINGS = {
 
 /** A storage node of an embedded cluster, which can be stopped and started again on the same data. */
 export class EmbeddedReplica {
-  /** While set, frames to and from the pod are lost without a report, as in a network partition. */
-  isCutOff = false;
+  /** While it is `cut-off`, frames to and from the pod are lost without a report, as in a network partition. */
+  link: Exclude<ReplicaState, 'stopped'> = 'running';
   private readonly bus: MemoryBus;
   private readonly options: Options;
   private running: { readonly pod: StoragePod; readonly transport: { close(): void } } | undefined;
@@ -39,7 +39,7 @@ export class EmbeddedReplica {
 
   get state(): ReplicaState {
     if (this.running === undefined) return 'stopped';
-    return this.isCutOff ? 'cut-off' : 'running';
+    return this.link;
   }
 
   /** Undefined while the pod is stopped. */
@@ -90,12 +90,13 @@ export class EmbeddedReplica {
     return {
       payloadBytesMax: transport.payloadBytesMax,
       send: (subject, frame, token) => {
-        if (!this.isCutOff) transport.send(subject, frame, token);
+        if (this.link !== 'cut-off') transport.send(subject, frame, token);
       },
       listen: (listener) =>
         transport.listen({
           frame: (bytes) => {
-            if (!this.isCutOff) listener.frame(bytes);
+            if (this.link === 'running') listener.frame(bytes);
+            if (this.link === 'slow') setTimeout(() => listener.frame(bytes), SLOW_REPLICA_MS).unref();
           },
           undelivered: (token) => listener.undelivered(token),
           connected: (isUp) => listener.connected(isUp),

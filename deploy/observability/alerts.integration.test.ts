@@ -106,6 +106,12 @@ const CASES: readonly Case[] = [
     series: { circlet_store_missing: ['1x90', '0x90'] },
     labels: POD_LABELS,
   },
+  {
+    alert: 'CircletNodeSlow',
+    when: 'a node stays slow, and not when it is slow for five minutes',
+    series: { 'circlet_replica_slow{circlet_node="storage-1"}': ['1x90', '0x5 1x5 0x80'] },
+    labels: { circlet_node: 'storage-1' },
+  },
   { alert: 'CircletMemberDown', when: 'a member is down', series: { [DOWN]: ['1x90', '0x90'] } },
   {
     alert: 'CircletMajorityLost',

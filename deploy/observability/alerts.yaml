@@ -74,6 +74,15 @@ groups:
           summary: "The p99 request latency exceeds 0.5 s."
           runbook: docs/operations/alerts.md#circletrequestsslow
           runbook_url: https://git.example.org/circlet/blob/main/docs/operations/alerts.md#circletrequestsslow
+      - alert: CircletNodeSlow
+        expr: "max by (namespace, circlet_node) (avg_over_time(circlet_replica_slow[5m])) > 0.5"
+        for: 10m
+        labels:
+          severity: ticket
+        annotations:
+          summary: "A storage node is far slower than the others."
+          runbook: docs/operations/alerts.md#circletnodeslow
+          runbook_url: https://git.example.org/circlet/blob/main/docs/operations/alerts.md#circletnodeslow
       - alert: CircletMemberDown
         expr: "max by (namespace) (circlet_member_count{circlet_member_state=\"down\"}) > 0"
         for: 10m

@@ -199,6 +199,12 @@ export const DASHBOARDS: Readonly<Record<string, Dashboard>> = {
         lines: { 'p99 {{circlet_node}}': quantile(0.99, 'circlet_replica_call_duration', 'circlet_node') },
       },
       {
+        title: 'Slow nodes',
+        description: 'The share of the coordinators that send requests around a node.',
+        unit: 'percentunit',
+        lines: { '{{circlet_node}}': `avg by (circlet_node) (${series('circlet_replica_slow')})` },
+      },
+      {
         title: 'Commit latency',
         description: 'Every write waits for a commit on W replicas.',
         unit: 's',
@@ -330,6 +336,13 @@ export const ALERTS: Readonly<Record<string, Alert>> = {
     for: '10m',
     severity: 'page',
     summary: 'The p99 request latency exceeds 0.5 s.',
+  },
+  CircletNodeSlow: {
+    // The verdict can lapse for a moment, and a coordinator without traffic has none.
+    expr: 'max by (namespace, circlet_node) (avg_over_time(circlet_replica_slow[5m])) > 0.5',
+    for: '10m',
+    severity: 'ticket',
+    summary: 'A storage node is far slower than the others.',
   },
   CircletMemberDown: {
     expr: 'max by (namespace) (circlet_member_count{circlet_member_state="down"}) > 0',

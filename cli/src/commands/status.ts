@@ -2,6 +2,7 @@ import { adviceOn } from '@circlet/api/alarms.ts';
 import { causeOf, consequencesOf } from '@circlet/api/availability.ts';
 import { adviceOnMembers } from '@circlet/api/change-advice.ts';
 import { MISSING_STORE_ADVICE, withMissingStores, type WithStore } from '@circlet/api/missing-stores.ts';
+import { SLOW_NODE_ADVICE, slownessOf } from '@circlet/api/slow-nodes.ts';
 import { unevenZones, zoneWithHalf } from '@circlet/api/zones.ts';
 import type { ClusterInfo, NodeInfo } from '@circlet/client/index.ts';
 import type { Command } from 'commander';
@@ -82,6 +83,8 @@ async function showStatus(options: GlobalOptions): Promise<ExitCode> {
   ];
   for (const line of [...busSplitWarnings(cluster), ...problems, ...majorityLossWarnings(nodes, Date.now())])
     sayWarning(line);
+  for (const { name, slow } of isBusDown ? [] : nodes)
+    if (slow !== undefined) sayWarning(printable(`${slownessOf(name, slow)} ${SLOW_NODE_ADVICE}`));
   if (problems.length === 0 && nodes.length < cluster.replicas)
     sayWarning(`The cluster has fewer nodes than its ${cluster.replicas} replicas: w=all fails.`);
   for (const line of [...backupWarnings(cluster), ...expiryWarnings(cluster, Date.now())]) sayWarning(line);
@@ -246,9 +249,9 @@ function oldestOf({ hints }: NodeInfo): string {
   return orDash(hints.oldestAgeMs, formatDuration);
 }
 
-function colourOf({ status, state }: NodeInfo): 'green' | 'yellow' | 'red' {
+function colourOf({ status, state, slow }: NodeInfo): 'green' | 'yellow' | 'red' {
   if (status === 'down') return 'red';
-  return status === 'alive' && state === 'active' ? 'green' : 'yellow';
+  return status === 'alive' && state === 'active' && slow === undefined ? 'green' : 'yellow';
 }
 
 function documentOf(cluster: ClusterInfo, nodes: readonly Node[]): object {
@@ -290,6 +293,7 @@ function documentOf(cluster: ClusterInfo, nodes: readonly Node[]): object {
       keys: node.keys,
       bytes: node.bytes,
       hints: node.hints,
+      slow: node.slow,
       backlog: node.backlog,
       intents: node.intents?.keys === 0 ? undefined : node.intents,
       jobs: node.jobs,

@@ -35,6 +35,7 @@ export class DevControls {
         state,
         membership: cluster.ring?.member(name)?.state ?? 'none',
         isUsable: cluster.node(name).reachable && cluster.node(name).lastReport?.ready === true,
+        isAvoided: cluster.node(name).slow !== undefined,
         hints,
         copies: copiesOf(name, holdings, all, cluster),
       })),
@@ -48,7 +49,7 @@ export class DevControls {
     const replica = this.replicas.find(name);
     if (replica === undefined) throw new Refused({ code: 'not_found', detail: 'There is no such node.' });
     this.look(replica);
-    replica.isCutOff = state === 'cut-off';
+    replica.link = state === 'stopped' ? 'running' : state;
     if (state === 'stopped') replica.stop();
     else replica.start();
   }
@@ -74,7 +75,9 @@ export class DevControls {
   }
 
   private requireAllRunning(): void {
-    const broken = this.replicas.all.filter(({ state }) => state !== 'running').map(({ name }) => name);
+    const broken = this.replicas.all
+      .filter(({ state }) => state === 'stopped' || state === 'cut-off')
+      .map(({ name }) => name);
     if (broken.length > 0)
       throw changeRefused(`A move needs every member. Start or reconnect ${broken.join(' and ')} first.`);
   }

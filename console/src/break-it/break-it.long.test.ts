@@ -81,6 +81,20 @@ describe.skipIf(NO_CHROMIUM)('the page "Break it"', () => {
     await press(page, 'Stop the stream');
   }, 120_000);
 
+  it('requests go around a node that is slowed down, and the overview names it', async () => {
+    const page = await open(`${url}/console/break-it`);
+    await press(page, 'Write a stream of keys');
+    await expect.poll(squares(page, 'up to date, '), PATIENCE).toBeGreaterThan(60);
+    await replica(page, 'storage-1').getByRole('button', { name: 'Slow down' }).click();
+    await replica(page, 'storage-1').getByText('slow, requests go around it').waitFor();
+    await page.getByText(/last read and write took \d\d? ms/).waitFor();
+    await expectToFit(page, 'break-it-slow');
+    const overview = await open(`${url}/console`);
+    await overview.getByText(/storage-1 is slow: it has taken \d+ ms/).waitFor();
+    await press(page, 'Speed up');
+    await press(page, 'Stop the stream');
+  }, 120_000);
+
   it('conflicting carts appear as siblings on each owner, and a hostile one stays text', async () => {
     const page = await open(`${url}/console/break-it`);
     await press(page, 'Write two conflicting carts');

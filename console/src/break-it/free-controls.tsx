@@ -8,6 +8,11 @@ import { type Experiments, WRITE_EVERY_MS } from './experiments.ts';
 
 const RETRY_MS = 500;
 
+interface LastWrite {
+  readonly error?: unknown;
+  readonly tookMs?: number;
+}
+
 export function FreeControls({
   experiments,
   cluster,
@@ -17,7 +22,7 @@ export function FreeControls({
 }): VNode {
   const { isBusy, error, run } = useAction();
   const [isStreaming, setStreaming] = useState(false);
-  const streamError = useStream(experiments, isStreaming);
+  const { error: streamError, tookMs } = useStream(experiments, isStreaming);
   const { replicas, extraReplica } = cluster;
   const hasExtra = replicas.some(({ name }) => name === extraReplica);
   const button = (label: string, work: () => Promise<unknown>): VNode => (
@@ -28,7 +33,7 @@ export function FreeControls({
   return (
     <Card
       title="On your own"
-      hint="Start the stream, then stop or cut off nodes above. A write needs two reachable nodes."
+      hint="Start the stream, then stop, cut off or slow down nodes above. A write needs two reachable nodes."
     >
       <div class="row">
         <button type="button" onClick={() => setStreaming(!isStreaming)}>
@@ -40,35 +45,39 @@ export function FreeControls({
           ? button(`Remove ${extraReplica}`, () => experiments.removeReplica())
           : button(`Join ${extraReplica}`, () => experiments.addReplica())}
       </div>
+      {isStreaming && tookMs !== undefined && (
+        <p class="muted">The stream’s last read and write took {Math.ceil(tookMs)} ms.</p>
+      )}
       {streamError !== undefined && <Failure title="The stream’s last request failed." error={streamError} />}
       {error && <Failure title="That failed." error={error} />}
     </Card>
   );
 }
 
-/** Writes the counters over and over, also through failures, and returns the error while requests fail. */
-function useStream(experiments: Experiments, isOn: boolean): unknown {
-  const [error, setError] = useState<unknown>();
+/** Writes the counters over and over, also through failures, and returns how the last write went. */
+function useStream(experiments: Experiments, isOn: boolean): LastWrite {
+  const [last, setLast] = useState<LastWrite>({});
   useEffect(() => {
     let goesOn = isOn;
     let timer: ReturnType<typeof setTimeout> | undefined;
     const write = async (count: number): Promise<void> => {
       let failure: unknown;
+      const beganMs = performance.now();
       try {
         await experiments.increment(DEMO_COUNTERS[count % DEMO_COUNTERS.length] as string);
       } catch (thrown) {
         failure = thrown;
       }
       if (!goesOn) return;
-      setError(failure);
+      setLast(failure === undefined ? { tookMs: performance.now() - beganMs } : { error: failure });
       timer = setTimeout(() => void write(count + 1), failure === undefined ? WRITE_EVERY_MS : RETRY_MS);
     };
-    setError(undefined);
+    setLast({});
     if (isOn) void write(0);
     return () => {
       goesOn = false;
       clearTimeout(timer);
     };
   }, [experiments, isOn]);
-  return error;
+  return last;
 }

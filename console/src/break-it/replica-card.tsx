@@ -93,12 +93,26 @@ export function ReplicaCard({ replica, onSet }: ReplicaCardProps): VNode {
         >
           {state === 'cut-off' ? 'Reconnect' : 'Cut off'}
         </button>
+        <button
+          type="button"
+          class="small"
+          disabled={state === 'stopped'}
+          onClick={() => onSet(state === 'slow' ? 'running' : 'slow')}
+        >
+          {state === 'slow' ? 'Speed up' : 'Slow down'}
+        </button>
       </div>
     </section>
   );
 }
 
-function Status({ replica: { state, membership, isUsable } }: { readonly replica: DevReplica }): VNode {
+function Status({
+  replica: { state, membership, isUsable, isAvoided },
+}: {
+  readonly replica: DevReplica;
+}): VNode {
+  if (state === 'slow')
+    return <Badge tone="warn">slow, {isAvoided ? 'requests go around it' : 'not noticed yet'}</Badge>;
   if (state !== 'running')
     return (
       <Badge tone="bad">

@@ -2,6 +2,7 @@ import { adviceOn } from '@circlet/api/alarms.ts';
 import { causeOf, consequencesOf, formatPercent } from '@circlet/api/availability.ts';
 import type { ClusterSummary, NodeList } from '@circlet/api/cluster.ts';
 import { MISSING_STORE_ADVICE, type WithStore } from '@circlet/api/missing-stores.ts';
+import { SLOW_NODE_ADVICE, slownessOf } from '@circlet/api/slow-nodes.ts';
 import { unevenZones, zoneWithHalf } from '@circlet/api/zones.ts';
 import { formatDuration, formatTime, listOf, plural } from '../ui/format.ts';
 
@@ -104,6 +105,9 @@ export function warningsOf(nodes: readonly Node[], replicas: number): readonly F
       'warn',
       ['is not ready', 'are not ready'],
       'Such a node has just started, or its disk is not the one that the cluster knows.',
+    ),
+    ...nodes.flatMap(({ name, slow }): Finding[] =>
+      slow === undefined ? [] : [{ tone: 'warn', title: slownessOf(name, slow), detail: SLOW_NODE_ADVICE }],
     ),
     ...about(
       ({ hints }) => (hints.oldestAgeMs ?? 0) > OLD_HINT_MS,

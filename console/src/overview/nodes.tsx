@@ -9,8 +9,12 @@ import { isNotReady, type Node } from './findings.ts';
 const FILTER_FROM = 10;
 const BY_NAME = new Intl.Collator('en', { numeric: true });
 
-const isTroubled = ({ status, state, diskFull, storeMissing }: Node): boolean =>
-  status !== 'alive' || state !== 'active' || diskFull === true || storeMissing === true;
+const isTroubled = ({ status, state, diskFull, storeMissing, slow }: Node): boolean =>
+  status !== 'alive' ||
+  state !== 'active' ||
+  diskFull === true ||
+  storeMissing === true ||
+  slow !== undefined;
 
 export function NodesCard({ nodes }: { readonly nodes: readonly Node[] }): VNode {
   const filter = useRoute().params.get('nodes') ?? '';
@@ -74,6 +78,7 @@ function NodeRow({ node }: { readonly node: Node }): VNode {
       </th>
       <td>
         <Liveness node={node} /> {state !== 'active' && <Badge tone="info">{state}</Badge>}{' '}
+        {node.slow && <Badge tone="warn">slow</Badge>}
         {diskFull && <Badge tone="bad">disk full</Badge>}
         {node.storeMissing && <Badge tone="bad">files missing</Badge>}
         {node.downSince !== undefined && (

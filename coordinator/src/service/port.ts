@@ -143,6 +143,8 @@ export interface ClusterView {
 export interface NodeStatus {
   /** Judged by this coordinator's own exchanges with the node. */
   readonly reachable: boolean;
+  /** Set while this coordinator's requests go around the node. */
+  readonly slow?: { readonly replyMs: number; readonly othersMs: number } | undefined;
   /** The node's latest heartbeat ack. Undefined until one arrives. */
   readonly lastReport: HeartbeatAck | undefined;
   /** The epoch in which the node sent that ack. */

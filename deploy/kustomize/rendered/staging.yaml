@@ -177,6 +177,15 @@ data:
               summary: "The p99 request latency exceeds 0.5 s."
               runbook: docs/operations/alerts.md#circletrequestsslow
               runbook_url: https://git.example.org/circlet/blob/main/docs/operations/alerts.md#circletrequestsslow
+          - alert: CircletNodeSlow
+            expr: "max by (namespace, circlet_node) (avg_over_time(circlet_replica_slow[5m])) > 0.5"
+            for: 10m
+            labels:
+              severity: ticket
+            annotations:
+              summary: "A storage node is far slower than the others."
+              runbook: docs/operations/alerts.md#circletnodeslow
+              runbook_url: https://git.example.org/circlet/blob/main/docs/operations/alerts.md#circletnodeslow
           - alert: CircletMemberDown
             expr: "max by (namespace) (circlet_member_count{circlet_member_state=\"down\"}) > 0"
             for: 10m
@@ -1479,8 +1488,8 @@ data:
         {
           "id": 2,
           "type": "timeseries",
-          "title": "Commit latency",
-          "description": "Every write waits for a commit on W replicas.",
+          "title": "Slow nodes",
+          "description": "The share of the coordinators that send requests around a node.",
           "datasource": {
             "type": "prometheus",
             "uid": "$source"
@@ -1488,6 +1497,50 @@ data:
           "gridPos": {
             "x": 12,
             "y": 0,
+            "w": 12,
+            "h": 8
+          },
+          "fieldConfig": {
+            "defaults": {
+              "unit": "percentunit",
+              "min": 0
+            },
+            "overrides": []
+          },
+          "options": {
+            "legend": {
+              "displayMode": "list",
+              "placement": "bottom"
+            },
+            "tooltip": {
+              "mode": "multi",
+              "sort": "desc"
+            }
+          },
+          "targets": [
+            {
+              "refId": "A",
+              "datasource": {
+                "type": "prometheus",
+                "uid": "$source"
+              },
+              "expr": "avg by (circlet_node) (circlet_replica_slow{namespace=\"$namespace\"})",
+              "legendFormat": "{{circlet_node}}"
+            }
+          ]
+        },
+        {
+          "id": 3,
+          "type": "timeseries",
+          "title": "Commit latency",
+          "description": "Every write waits for a commit on W replicas.",
+          "datasource": {
+            "type": "prometheus",
+            "uid": "$source"
+          },
+          "gridPos": {
+            "x": 0,
+            "y": 8,
             "w": 12,
             "h": 8
           },
@@ -1521,7 +1574,7 @@ data:
           ]
         },
         {
-          "id": 3,
+          "id": 4,
           "type": "timeseries",
           "title": "Commit group size",
           "description": "Events per commit. The number grows with load.",
@@ -1530,7 +1583,7 @@ data:
             "uid": "$source"
           },
           "gridPos": {
-            "x": 0,
+            "x": 12,
             "y": 8,
             "w": 12,
             "h": 8
@@ -1565,7 +1618,7 @@ data:
           ]
         },
         {
-          "id": 4,
+          "id": 5,
           "type": "timeseries",
           "title": "Event loop lag",
           "description": "Lag means that the process lacks CPU time, or that one task ran long.",
@@ -1574,8 +1627,8 @@ data:
             "uid": "$source"
           },
           "gridPos": {
-            "x": 12,
-            "y": 8,
+            "x": 0,
+            "y": 16,
             "w": 12,
             "h": 8
           },
@@ -1609,7 +1662,7 @@ data:
           ]
         },
         {
-          "id": 5,
+          "id": 6,
           "type": "timeseries",
           "title": "CPU",
           "description": "As a share of one core, because each process works on one thread.",
@@ -1618,7 +1671,7 @@ data:
             "uid": "$source"
           },
           "gridPos": {
-            "x": 0,
+            "x": 12,
             "y": 16,
             "w": 12,
             "h": 8
@@ -1653,7 +1706,7 @@ data:
           ]
         },
         {
-          "id": 6,
+          "id": 7,
           "type": "timeseries",
           "title": "Siblings",
           "description": "Siblings found per read. Many siblings slow requests down, and clients must merge them.",
@@ -1662,8 +1715,8 @@ data:
             "uid": "$source"
           },
           "gridPos": {
-            "x": 12,
-            "y": 16,
+            "x": 0,
+            "y": 24,
             "w": 12,
             "h": 8
           },
@@ -1697,7 +1750,7 @@ data:
           ]
         },
         {
-          "id": 7,
+          "id": 8,
           "type": "timeseries",
           "title": "Wait for a turn",
           "description": "How long requests waited in a coordinator, for busy nodes or for a busy key.",
@@ -1706,7 +1759,7 @@ data:
             "uid": "$source"
           },
           "gridPos": {
-            "x": 0,
+            "x": 12,
             "y": 24,
             "w": 12,
             "h": 8

@@ -164,6 +164,15 @@ export const INSTRUMENTS = {
     worry: 'One node is slower than the others. Check its disk, CPU and network.',
     of: 'coordinators',
   },
+  'circlet.replica.slow': {
+    kind: 'gauge',
+    unit: '1',
+    description:
+      '1 while this coordinator sends requests around a storage node, because it is far slower than the others.',
+    attributes: { 'circlet.node': 'a storage node' },
+    worry: 'It stays 1. Check the node’s disk, CPU and network.',
+    of: 'coordinators',
+  },
   'circlet.sibling.count': {
     kind: 'histogram',
     unit: '{value}',

@@ -21,7 +21,7 @@ export function nodeStats(view: ClusterView, ring: Ring): NodeStats[] {
     ({ name }) => !ring.isRemoved(name) && livenessOf(view, ring, name) === 'down',
   );
   return members.map(({ name, disk, zone, weight, state }, index) => {
-    const { reachable, lastReport, liveKeys, jobs, majorityLoss, freeBytes, engine, natsZone } =
+    const { reachable, lastReport, liveKeys, jobs, majorityLoss, freeBytes, engine, natsZone, slow } =
       view.node(name);
     const downSince = reachable ? null : isoTimeOf(lastReport?.wallMs);
     return {
@@ -36,6 +36,8 @@ export function nodeStats(view: ClusterView, ring: Ring): NodeStats[] {
       ...(downSince !== null && { downSince }),
       ...(reachable && lastReport?.writable === false && { diskFull: true as const }),
       ...(reachable && lastReport && !canCommit(lastReport) && { readOnly: true as const }),
+      ...(reachable &&
+        slow && { slow: { replyMs: Math.ceil(slow.replyMs), othersMs: Math.ceil(slow.othersMs) } }),
       ...(majorityLoss && { majorityLost: majorityLostOf(majorityLoss) }),
       ...(reachable &&
         jobs && {
