@@ -25,6 +25,7 @@ const PRESETS: Readonly<Record<string, () => Promise<{ readonly preset: Command 
   restart: () => import('./restart.ts'),
   scale: () => import('./scale.ts'),
   'slow-disk': () => import('./slow-disk.ts'),
+  'slow-node': () => import('./peers/slow-node.ts'),
   'start-cluster': () => import('./start-cluster.ts'),
   startup: () => import('./startup.ts'),
   telemetry: () => import('./telemetry.ts'),

@@ -26,6 +26,7 @@ const TINY: Readonly<Record<string, string>> = {
   'bench:scale': '--small 100 --large 1000 --operations 300 --new-keys 200 --rounds 1',
   'bench:idle': '--seconds 1 --operations 200 --rounds 1',
   'bench:slow-disk': '--seconds 1 --rounds 1',
+  'bench:slow-node': '--rate 30 --seconds 0.5 --warm-up 30 --rest 0.1 --no-etcd',
   'bench:start-cluster': '',
   'bench:startup': '--rounds 1',
   'bench:telemetry': '--rounds 1 --comparisons 1',

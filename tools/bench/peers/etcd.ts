@@ -224,6 +224,7 @@ export async function startEtcd(program: string, isSecure = false): Promise<Targ
         const member = await memberIn(kind);
         return {
           pid: processes.pid(member.name),
+          otherClient: members.findIndex(({ name }) => name !== member.name),
           kill: () => processes.kill(member.name),
           restart: async () => start(member, 'existing'),
         };

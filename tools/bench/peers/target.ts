@@ -50,6 +50,8 @@ export const IMPATIENT_MS = 500;
 
 export interface Victim {
   readonly pid: number;
+  /** A client that is connected to another process, if clients are connected to the victim too. */
+  readonly otherClient?: number;
   kill(): Promise<void>;
   /** Starts the killed process on its data. */
   restart(): Promise<void>;
