@@ -6,5 +6,5 @@ export function slownessOf(
   name: string,
   { replyMs, othersMs }: Readonly<Record<'replyMs' | 'othersMs', number>>,
 ): string {
-  return `${name} is slow: it has taken ${replyMs} ms to reply, where the others take up to ${othersMs} ms.`;
+  return `${name} is slow: it has recently taken ${replyMs} ms to reply, where the others take up to ${othersMs} ms.`;
 }

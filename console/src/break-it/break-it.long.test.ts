@@ -86,11 +86,11 @@ describe.skipIf(NO_CHROMIUM)('the page "Break it"', () => {
     await press(page, 'Write a stream of keys');
     await expect.poll(squares(page, 'up to date, '), PATIENCE).toBeGreaterThan(60);
     await replica(page, 'storage-1').getByRole('button', { name: 'Slow down' }).click();
-    await replica(page, 'storage-1').getByText('slow, requests go around it').waitFor();
+    await replica(page, 'storage-1').getByText('slow, avoided').waitFor();
     await page.getByText(/last read and write took \d\d? ms/).waitFor();
     await expectToFit(page, 'break-it-slow');
     const overview = await open(`${url}/console`);
-    await overview.getByText(/storage-1 is slow: it has taken \d+ ms/).waitFor();
+    await overview.getByText(/storage-1 is slow: it has recently taken \d+ ms/).waitFor();
     await press(page, 'Speed up');
     await press(page, 'Stop the stream');
   }, 120_000);

@@ -111,8 +111,7 @@ function Status({
 }: {
   readonly replica: DevReplica;
 }): VNode {
-  if (state === 'slow')
-    return <Badge tone="warn">slow, {isAvoided ? 'requests go around it' : 'not noticed yet'}</Badge>;
+  if (state === 'slow') return <Badge tone="warn">slow, {isAvoided ? 'avoided' : 'not noticed yet'}</Badge>;
   if (state !== 'running')
     return (
       <Badge tone="bad">

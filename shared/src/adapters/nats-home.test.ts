@@ -118,6 +118,8 @@ it.each(['c', 'without a server'])(
     const bus = processWith('storage-0', zone);
     await pass(5);
     const home = bus.server;
+    // The process is so busy that all its pings are slow.
+    bus.pingMs = () => 20;
     const other = SERVERS.find((server) => server !== home) ?? '';
     let returns = 0;
     for (let second = 0; second < 3_600; second += 5) {

@@ -104,7 +104,7 @@ export class Homing<Link extends ZonedLink> {
       ? isSearching && nowMs - this.lookedMs >= (this.hasMissedServer ? LOOK_MS : SEARCH_MS)
       : nowMs - seenMs.home >= this.awayMs && nowMs - this.lookedMs >= LOOK_MS;
     const mayBeSlow = (await this.mayBeSlow(link)) && nowMs - this.lookedMs >= LOOK_MS;
-    if (isDue || mayBeSlow) await this.look(link, members);
+    if (isDue || mayBeSlow) await this.look(link, members, isDue);
   }
 
   /** Pings are also slow if this process is busy, so only a comparison can tell. */
@@ -114,7 +114,7 @@ export class Homing<Link extends ZonedLink> {
     return 2 * this.pings.filter(({ ms }) => ms > SLOWER.ms).length > RECENT_PINGS;
   }
 
-  private async look(link: Link, members: readonly string[]): Promise<void> {
+  private async look(link: Link, members: readonly string[], mayReturn: boolean): Promise<void> {
     const { port } = this;
     this.lookedMs = port.nowMs();
     const visited = await port.visitOthers(link);
@@ -122,7 +122,7 @@ export class Homing<Link extends ZonedLink> {
     this.hasMissedServer = this.options.servers.some((server) => !seen.has(server));
     const lastHome = this.home;
     for (const { server, zone } of visited) this.zones.set(server, zone);
-    const move = await this.choose(link, visited);
+    const move = await this.choose(link, visited, mayReturn);
     const to = move !== undefined && (await this.isAsGood(move.to, link, members)) ? move.to : undefined;
     if (to?.server === this.home) this.seenMs.home = port.nowMs();
     if (to !== undefined && to.server === this.home && to.server === lastHome)
@@ -135,18 +135,18 @@ export class Homing<Link extends ZonedLink> {
   private async choose(
     link: Link,
     visited: readonly Link[],
+    mayReturn: boolean,
   ): Promise<{ readonly to: Link; readonly why: 'returned' | 'slow' } | undefined> {
     if (visited.length === 0) return undefined;
     // A ping on the link in use would wait behind this process's own frames.
     const again = await this.port.visitAgain(link);
-    if (again === undefined) return undefined;
-    const [hereMs = 0, ...othersMs] = await Promise.all([again, ...visited].map(typicalPingMs));
-    await this.port.leave(again);
+    const [hereMs = 0, ...othersMs] = await Promise.all([again ?? link, ...visited].map(typicalPingMs));
+    if (again !== undefined) await this.port.leave(again);
     const fastestMs = Math.min(hereMs, ...othersMs);
     const isSlow = (ms = Infinity): boolean => ms > SLOWER.times * fastestMs + SLOWER.ms;
     const fast = visited.filter((_, i) => !isSlow(othersMs[i]));
     const home = fast.find(({ server }) => server === this.home);
-    if (home !== undefined) return { to: home, why: 'returned' };
+    if (home !== undefined && mayReturn) return { to: home, why: 'returned' };
     const server = serverFor(
       this.options.name,
       fast.map((other) => other.server),

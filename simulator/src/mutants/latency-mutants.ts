@@ -87,6 +87,14 @@ export const LATENCY_MUTANTS: readonly Mutant[] = [
     killedBy: byVerdictTest('requests fail at once when the bus has stalled for longer than they would wait'),
   },
   {
+    name: 'hint-for-a-late-lead',
+    breaks: 'rule 14: w=all is acknowledged without an owner that is only late',
+    file: 'coordinator/src/core/write/leads.ts',
+    from: 'isHung || !isLate',
+    to: 'isHung || !isLate || isLate',
+    killedBy: byVerdictTest('no hint stands in for a lead that is only late'),
+  },
+  {
     name: 'no-backpressure',
     breaks: 'overload: a fast lead applies more writes than the other owners can copy',
     file: 'coordinator/src/core/admission/node-gates.ts',

@@ -6,6 +6,8 @@ import type { Owed } from './pace.ts';
 export const PATIENCE_MS_MIN = 10;
 /** With less patience, the nodes of a saturated cluster take keys from each other. */
 const PATIENCE_P99S = 3;
+/** A longer p99 comes from one stall, whose replies would blind the verdict until newer ones have replaced them. */
+const P99_P90S_MAX = 5;
 const HUNG_MS = 300;
 
 /**
@@ -36,9 +38,11 @@ export class SlowNodes {
       const { pace } = view;
       const debt = debts.get(view);
       const wasSlow = pace.isSlow;
-      pace.isLate = false;
       pace.fade(sinceMs);
-      if (debt === undefined || debt.dueMs > nowMs || !isMajority(prompt)) continue;
+      pace.isLate = false;
+      // A slow node stays so when only one other is left.
+      const standsOut = wasSlow ? 2 * prompt.length >= usable.length : isMajority(prompt);
+      if (debt === undefined || debt.dueMs > nowMs || !standsOut) continue;
       const afterMs = debt.dueMs - PATIENCE_MS_MIN / 2;
       // A node that is slow already needs no witnesses, or each of its copies would cost a heartbeat to all.
       if (wasSlow || isMajority(prompt.filter(({ heardMs }) => heardMs > afterMs)))
@@ -89,10 +93,15 @@ function markLate(
 
 /** A node's own latencies would not do: one that has become slow would postpone the verdict on itself. */
 function typicalP99Ms(views: readonly NodeView[], work: WindowKind): number {
-  const all = views.map((view) => view.latenciesOf(work).quantile(0.99, Infinity));
+  const all = views
+    .map((view) => view.latenciesOf(work))
+    .map((recent) =>
+      Math.min(recent.quantile(0.99, Infinity), P99_P90S_MAX * recent.quantile(0.9, Infinity)),
+    );
   return medianOf(all.filter(Number.isFinite)) ?? Infinity;
 }
 
+/** Of four nodes, two may carry twice the load, so the higher of the middle values counts. Of two, that is the slow one's. */
 function medianOf(all: readonly number[]): number | undefined {
-  return all.toSorted((a, b) => a - b)[all.length >> 1];
+  return all.toSorted((a, b) => a - b)[all.length > 2 ? all.length >> 1 : 0];
 }

@@ -226,7 +226,7 @@ export class Replication {
   recallOwners(env: OperationEnv): void {
     for (const [slot, name] of this.placement.preferences.owners.entries()) {
       const view = env.node(name);
-      if (!view.isWritable(env.nowMs, this.options.write.deleted)) continue;
+      if (!view.isWritable(env.nowMs, this.options.write.deleted) || env.ring.isRemoved(name)) continue;
       const target = this.placement.targetOf(name);
       if (target === undefined) {
         this.sendState(env, this.placement.add(env, name, slot, 'owner', 'row'));

@@ -139,6 +139,40 @@ it('a slow node serves all requests when another owner dies', () => {
   expect(load.end().failures).toEqual([]);
 });
 
+it('a node stays slow when only one other is left', () => {
+  const { story, world } = loaded({}, 40);
+  story.diskOf('n1').syncMs = 50;
+  world.run(2_000);
+  world.crash('n2');
+  world.run(15_000);
+  expect(world.coordinator('p').statusOf('n1').slow).toBeDefined();
+});
+
+// @rule 14
+it('no hint stands in for a lead that is only late', () => {
+  const story = new Machines({ storage: 5, zones: 1 });
+  for (let i = 0; i < 40; i++) story.written(story.put('p', 'v', { key: keyNamed(`${i}`), w: 3 }));
+  const { lead } = story.preferences(story.key);
+  story.delayMs = (from, to) => (from === 'p' && to === lead ? 100 : 0);
+  story.written(story.put('p', 'X', { w: 3 }));
+  expect(leadsChanged(story)).toBe(1);
+  expect(story.owners.map((node) => story.holds(node))).toEqual([['X'], ['X'], ['X']]);
+});
+
+it('a stall of the bus does not hide a node that becomes slow afterwards', () => {
+  const story = new Machines({ coordinators: 1 });
+  const { world } = story;
+  new Application(story, { bucket: 'quiet' }).every(100, put);
+  world.run(20_000);
+  world.bus.freeze();
+  world.run(1_000);
+  world.bus.thaw();
+  world.run(8_000);
+  story.diskOf('n1').syncMs = 200;
+  world.run(1_000);
+  expect(story.slowNodes()).toEqual(['n1']);
+});
+
 it('a watch opens without waiting for a slow node', () => {
   const { story, world } = loaded();
   story.delayMs = (from) => (from === 'n1' ? 300 : 0);
