@@ -122,4 +122,12 @@ export const EXCEPTIONS: Readonly<Record<string, readonly Exception[]>> = {
       }),
     ),
   ],
+  [RELEASE.v060]: [
+    'keep their order with increments in another direction',
+    'have a direction for each field',
+  ].map((title) => ({
+    title,
+    runs: ['clients'] as const,
+    why: 'It expects increments without a bound to wait for each other, which no result depends on.',
+  })),
 };
