@@ -387,7 +387,7 @@ func TestTheLastTokenStaysWhileItsFileIsEmpty(t *testing.T) {
 	expect(t, strings.Contains(err.Error(), "secret"), false)
 	for _, content := range []string{"old", "", "new\n"} {
 		must(0, os.WriteFile(file, []byte(content), 0o600))
-		must(keys.GetEntry(ctx, "k"))
+		must(keys.Put(ctx, "k", 1))
 	}
 	expect(t, sent, []string{"Bearer old", "Bearer old", "Bearer new"})
 }
@@ -404,6 +404,6 @@ func TestARequestIsRetriedIfTheTokenFileWasStillEmpty(t *testing.T) {
 		body := strings.NewReader(`{"type":"urn:circlet:problem:unauthorized","code":"unauthorized","status":401}`)
 		return &http.Response{StatusCode: http.StatusUnauthorized, Body: io.NopCloser(body)}, nil
 	}), t.Name())
-	_, err := keys.GetEntry(ctx, "k")
+	_, err := keys.Put(ctx, "k", 1)
 	expect(t, err, nil)
 }

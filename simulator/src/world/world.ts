@@ -596,7 +596,9 @@ export class World {
 
   /** Reads the monotonic clock of the pod's latest boot. */
   monoMs(id: string): number {
-    return must(this.pod(id).process, `${id} never ran`).clock.now().monoMs;
+    const { clock, busyMs } = must(this.pod(id).process, `${id} never ran`);
+    // A commit group acts on the time at which it began.
+    return clock.now().monoMs - busyMs;
   }
 
   wallMs(id: string): number {

@@ -49,8 +49,15 @@ export class AtomicFinale {
   /** Checks that concurrent writes through all coordinators share one ballot per epoch. */
   private checkOneClaim(ledger: AtomicLedger, key: number): void {
     const { watch, story, plan, blame } = this.options;
+    const { world } = story;
+    // The faults can have left coordinators that take different nodes for slow, and so choose different leads.
+    const isAnySlow = () =>
+      world.coordinators.some((via) => world.coordinator(via).members.some(({ isSlow }) => isSlow));
+    if (plan.shape.slowPart !== undefined) return;
+    if (world.until(() => !isAnySlow(), 15_000) === undefined)
+      blame('I16', 'a node stays slow in a calm cluster');
     const before = watch.atomic.ballotsOf(ledger);
-    const writes = hasManyRequests(plan.shape) ? 2 * story.world.coordinators.length : 1;
+    const writes = hasManyRequests(plan.shape) ? 2 * world.coordinators.length : 1;
     for (let via = 0; via < writes; via++)
       this.clients.act({ ...this.step(key, 'put'), via }, (answer) => this.expect(ledger, answer));
     this.awaitIdle();
