@@ -177,6 +177,12 @@ export const nodesSchema = z
           .describe(
             'Present while the node is behind after an absence: the hints and rows that the other nodes have yet to send it. Each other owner sends its own copy of a row.',
           ),
+        stalledBacklog: z
+          .int()
+          .optional()
+          .describe(
+            'Like `backlog`, but from the nodes whose part has not shrunk for a minute. The whole backlog is the sum of both.',
+          ),
         natsZone: z
           .string()
           .optional()

@@ -378,6 +378,8 @@ export interface NodeInfo {
   readonly slow?: { readonly replyMs: number; readonly othersMs: number } | undefined;
   /** Present while the node is behind after an absence: the hints and rows that the other nodes have yet to send it. */
   readonly backlog?: number | undefined;
+  /** Like `backlog`, but from the nodes whose part has not shrunk for a minute. The whole backlog is the sum of both. */
+  readonly stalledBacklog?: number | undefined;
   /** The zone of the node's NATS server, if that is not the node's own. */
   readonly natsZone?: string | undefined;
   /** Present while keys are unavailable because of this node: `down`, `not_ready`, `disk_full` or `refilling`. */

@@ -366,6 +366,7 @@ export function kindsOf(any: Ingredients): Kinds {
       quietest: orAbsent(any.number),
       syncMs: orAbsent(any.number),
       backlogs: orAbsent(fc.array(fc.record({ name: any.name, rows: any.number }), { maxLength: 3 })),
+      stalledBacklogs: orAbsent(fc.array(fc.record({ name: any.name, rows: any.number }), { maxLength: 3 })),
     }),
     swim: fc.record({
       kind: fc.constant('swim'),

@@ -3,7 +3,7 @@ import type { StorageNode } from './core/node.ts';
 
 type Node = Pick<
   StorageNode,
-  'readiness' | 'draining' | 'topology' | 'report' | 'isRefilling' | 'isRecovering' | 'backlogOf'
+  'readiness' | 'draining' | 'topology' | 'report' | 'isRefilling' | 'isRecovering' | 'isCatchingUp'
 >;
 
 /** The reserve of a large volume. A node with less may have room only for a moment. */
@@ -37,7 +37,7 @@ export function readinessReport(
       name,
       state: node.isRecovering(name) ? 'refilling' : state,
       status: gossiped.find((each) => each.name === name)?.status ?? 'down',
-      ...(node.backlogOf(name) > 0 && { isCatchingUp: true as const }),
+      ...(node.isCatchingUp(name) && { isCatchingUp: true as const }),
     })),
   };
 }

@@ -295,6 +295,7 @@ function documentOf(cluster: ClusterInfo, nodes: readonly Node[]): object {
       hints: node.hints,
       slow: node.slow,
       backlog: node.backlog,
+      stalledBacklog: node.stalledBacklog,
       intents: node.intents?.keys === 0 ? undefined : node.intents,
       jobs: node.jobs,
       reaping: node.reaping,

@@ -89,3 +89,14 @@ test("wait waits for the end of a node's alarm, and only warns of a coordinator'
     stderr: expect.stringContaining('It is broken. (Alarm a_later_one of coordinator-0.)'),
   });
 });
+
+test('wait only warns of a backlog that has stopped shrinking', async () => {
+  proxy.fault = ({ path }) =>
+    path === '/v1/cluster/nodes' ? firstNode({ stalledBacklog: 4_900 }) : undefined;
+  expect(await wait()).toMatchObject({
+    code: 0,
+    stderr: expect.stringContaining(
+      'storage-0 is behind, and has gained no ground for a minute: the other nodes have 4,900 rows',
+    ),
+  });
+});

@@ -9,6 +9,7 @@ import { formatDuration } from '../output/duration.ts';
 import { EXIT, type ExitCode } from '../output/exit-codes.ts';
 import { explain, Failure, reasonOf } from '../output/failure.ts';
 import { plural, printable } from '../output/human.ts';
+import { backlogOf } from '../output/job-lines.ts';
 import { say, sayWarning, writeData, writeJson } from '../output/terminal.ts';
 import { statusOf } from '../support/client-results.ts';
 import { clientFrom, type GlobalOptions, parseEvery } from '../support/settings.ts';
@@ -85,7 +86,10 @@ async function stateOf(client: RawClient, { members, intents }: Options): Promis
     const { epoch, phase } = jsonOf(response, { epoch: 'number' }) as ChangeStatus;
     // A coordinator's alarm must not hold up a procedure, which may be its remedy or run beside a dead machine.
     const ofNodes = alarms.filter(({ processes }) => nodes.some(({ name }) => processes.includes(name)));
-    const warnings = alarms.map((alarm) => printable(`${alarm.text} ${adviceOn(alarm)}`));
+    const warnings = [
+      ...alarms.map((alarm) => printable(`${alarm.text} ${adviceOn(alarm)}`)),
+      ...nodes.flatMap((node) => backlogOf(node) ?? []),
+    ];
     const reasons = [
       ...(outage === undefined ? [] : [`writes fail (${outage.reason})`]),
       ...nodes.flatMap(shortfallOf),

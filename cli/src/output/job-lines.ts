@@ -19,10 +19,17 @@ export function jobLines(nodes: readonly NodeInfo[]): string {
 
 /** Returns a line for each node that is back, and still gets the writes that it has missed. */
 export function backlogLines(nodes: readonly NodeInfo[]): string {
-  const lines = nodes.flatMap(({ name, status, backlog }) =>
-    status === 'alive' && backlog !== undefined
-      ? `${printable(name)} is catching up: the other nodes have ${plural(backlog, 'row')} left to send it.\n`
-      : [],
-  );
-  return lines.join('');
+  return nodes
+    .flatMap((node) => backlogOf(node) ?? [])
+    .map(
+      (line) => `${line}
+`,
+    )
+    .join('');
+}
+
+export function backlogOf({ name, status, backlog = 0, stalledBacklog = 0 }: NodeInfo): string | undefined {
+  if (status !== 'alive' || backlog + stalledBacklog === 0) return undefined;
+  const state = stalledBacklog > 0 ? 'is behind, and has gained no ground for a minute' : 'is catching up';
+  return `${printable(name)} ${state}: the other nodes have ${plural(backlog + stalledBacklog, 'row')} left to send it.`;
 }

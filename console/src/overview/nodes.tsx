@@ -69,6 +69,7 @@ export function NodesCard({ nodes }: { readonly nodes: readonly Node[] }): VNode
 
 function NodeRow({ node }: { readonly node: Node }): VNode {
   const { name, zone, state, status, vnodes, liveKeys, bytes, hints, version, diskFull } = node;
+  const backlog = (node.backlog ?? 0) + (node.stalledBacklog ?? 0);
   return (
     <tr class={status === 'alive' ? undefined : 'muted'}>
       <th scope="row">
@@ -84,8 +85,11 @@ function NodeRow({ node }: { readonly node: Node }): VNode {
         {node.downSince !== undefined && (
           <span title={formatFromNow(node.downSince)}>since {formatTime(node.downSince)}</span>
         )}
-        {node.status === 'alive' && node.backlog !== undefined && (
-          <div class="muted">catching up, {formatCount(node.backlog)} left</div>
+        {status === 'alive' && backlog > 0 && (
+          <div class="muted">
+            {node.stalledBacklog === undefined ? 'catching up' : 'not catching up'}, {formatCount(backlog)}{' '}
+            left
+          </div>
         )}
         {node.jobs?.map((job) => (
           <div key={job.name} class="muted">

@@ -168,7 +168,7 @@ describe('the wire protocol', () => {
       topologyLayout,
     ];
     expect(sha256(...layouts), WHAT_TO_DO).toBe(
-      'd1b70c093f45dc4456f4ce0427571909657b314209be414d3c95e5440a740098',
+      'b3d531f98cdeb73a27d1eaa10e0d1fa36fa73721ad6a33ac7fe0d42d842435c4',
     );
   });
 

@@ -134,9 +134,10 @@ export class StorageNode implements Machine<StorageEvent, StorageEffect>, Cycle 
     return this.components.majorityLoss.isRecovering(peer, this.now.monoMs);
   }
 
-  /** The writes that a peer has missed in an absence, and is still getting from this node. */
-  backlogOf(peer: string): number {
-    return this.components.antiEntropy.catchUp.backlogOf(peer);
+  /** Whether a peer is still getting the writes that it has missed from this node, and gains ground. */
+  isCatchingUp(peer: string): boolean {
+    const { catchUp } = this.components.antiEntropy;
+    return catchUp.backlogOf(peer) > 0 && !catchUp.isStalled(peer);
   }
 
   /** What the drain is doing or waiting for, or undefined if the node is not draining. */

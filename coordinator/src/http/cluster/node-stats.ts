@@ -64,7 +64,8 @@ export function nodeStats(view: ClusterView, ring: Ring): NodeStats[] {
             ? null
             : Math.max(0, ...lastReport.hintsHeld.map(({ oldestAgeMs }) => oldestAgeMs)),
       },
-      backlog: backlogOf(view, ring, name),
+      backlog: backlogOf(view, ring, name, 'backlogs'),
+      stalledBacklog: backlogOf(view, ring, name, 'stalledBacklogs'),
       intents: reachable && lastReport ? intentsOf(lastReport) : undefined,
       reaping: { rows: lastReport?.reaping.dead ?? null, waitsFor: lastReport?.reaping.waitsFor ?? null },
       version: lastReport?.version ?? null,
@@ -117,12 +118,17 @@ function hintsHeldFor(view: ClusterView, ring: Ring, name: string): number | nul
   );
 }
 
-function backlogOf(view: ClusterView, ring: Ring, name: string): number | undefined {
+function backlogOf(
+  view: ClusterView,
+  ring: Ring,
+  name: string,
+  which: 'backlogs' | 'stalledBacklogs',
+): number | undefined {
   const senders = ring.topology.members
     .map((member) => view.node(member.name))
     .filter(({ reachable }) => reachable);
   const backlogs = senders
-    .flatMap(({ lastReport }) => lastReport?.backlogs ?? [])
+    .flatMap(({ lastReport }) => lastReport?.[which] ?? [])
     .filter((each) => each.name === name);
   return backlogs.length === 0 ? undefined : sum(backlogs.map(({ rows }) => rows));
 }

@@ -50,6 +50,8 @@ const hintsForTarget = struct({
   lastFailure: optional(struct({ why: hintFailureReason, agoMs: varint })),
 });
 
+const backlogList = list(struct({ name: nodeName, rows: varint }), NODES_MAX);
+
 export const heartbeatAck = withTail(
   struct({
     id: varint,
@@ -97,7 +99,9 @@ export const heartbeatAck = withTail(
     /** How long even a small commit takes, rounded. It is 0 on a disk that syncs within a millisecond. */
     syncMs: { tag: 198, schema: varint },
     /** The members that have missed writes, with the number that they have yet to get from this node (rule 60). */
-    backlogs: { tag: 199, schema: list(struct({ name: nodeName, rows: varint }), NODES_MAX) },
+    backlogs: { tag: 199, schema: backlogList },
+    /** The same for backlogs that have stopped shrinking, which nobody should wait for. */
+    stalledBacklogs: { tag: 200, schema: backlogList },
   },
 );
 

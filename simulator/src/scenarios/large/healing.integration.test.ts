@@ -18,7 +18,7 @@ it.each([3, 4])(
       world.start(name);
       const isCaughtUp = () =>
         world.usable('p').includes(name) &&
-        world.storage.every((each) => world.node(each).backlogOf(name) === 0);
+        world.storage.every((each) => !world.node(each).isCatchingUp(name));
       expect(world.until(isCaughtUp, 8_000)).toBeDefined();
     }
     stopLoad();

@@ -105,6 +105,8 @@ it('a full disk holds up the stop guards for only a minute, and catches up once 
   world.run(60_000);
   expect(behind()).toEqual([]);
   expect(lacking()).toBe(MISSED.length);
+  const { backlogs, stalledBacklogs } = world.coordinator('p').statusOf('n2').lastReport ?? {};
+  expect([backlogs, stalledBacklogs]).toEqual([undefined, [{ name: 'n1', rows: MISSED.length }]]);
   world.fill('n1', false);
   world.run(5_000);
   expect(lacking()).toBe(0);
@@ -208,5 +210,5 @@ it('a holder that has restarted still reports its hints as a backlog', () => {
   world.start(D);
   world.run(20);
   world.until(() => world.node(D).readiness.ready, 5_000);
-  expect(world.node(D).backlogOf(A)).toBe(1);
+  expect(world.node(D).isCatchingUp(A)).toBe(true);
 });

@@ -20,5 +20,5 @@ it('a backlog that only its limit shortens counts as stalled', () => {
     catchUp.onWrite({ key: Uint8Array.of(1), prefix: second });
     catchUp.tick(cycle, ring, () => true);
   }
-  expect(catchUp.backlogOf('b')).toBe(0);
+  expect(catchUp.isStalled('b')).toBe(true);
 });

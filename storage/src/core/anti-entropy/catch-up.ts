@@ -173,22 +173,25 @@ export class CatchUp {
     if (this.recent.push([]) > RECENT_TICKS) this.recent.shift();
   }
 
-  /**
-   * Returns the rows and hints that a peer has yet to get from this node after an absence. A peer that has stopped
-   * catching up, as with a full disk, counts as 0, or it would hold up the restart that may mend it.
-   */
+  /** Returns the rows and hints that a peer has yet to get from this node after an absence. */
   backlogOf(name: string): number {
     const absence = this.absences.get(name);
-    if (absence === undefined) return 0;
-    const rows = this.rowsFor(name, absence);
-    const [before = 0] = absence.history;
-    return absence.history.length < STALLED_TICKS || rows < before ? rows : 0;
+    return absence === undefined ? 0 : this.rowsFor(name, absence);
   }
 
-  get backlogs(): readonly { readonly name: string; readonly rows: number }[] {
-    return [...this.absences.keys()]
+  /** Whether a peer's backlog has stopped shrinking, as with a full disk. To wait for it would hold up the restart that may mend it. */
+  isStalled(name: string): boolean {
+    const history = this.absences.get(name)?.history ?? [];
+    return history.length >= STALLED_TICKS && this.backlogOf(name) >= (history[0] ?? 0);
+  }
+
+  backlogs(
+    which: 'shrinking' | 'stalled',
+  ): readonly { readonly name: string; readonly rows: number }[] | undefined {
+    const backlogs = [...this.absences.keys()]
       .map((name) => ({ name, rows: this.backlogOf(name) }))
-      .filter(({ rows }) => rows > 0);
+      .filter(({ name, rows }) => rows > 0 && this.isStalled(name) === (which === 'stalled'));
+    return backlogs.length === 0 ? undefined : backlogs;
   }
 
   private getsNoHint(key: FullKey): boolean {
