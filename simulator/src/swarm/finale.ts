@@ -405,8 +405,8 @@ export class Finale {
     if (authoritative.length < this.owners(key).length)
       blame('I14', `${name}: a corrupt row did not become authoritative again`);
     if (authoritative.length === 0) return;
-    // After a reap round, nodes prune their rows one by one.
-    const waitMs = this.options.repair?.reapEveryMs === undefined ? 0 : PRUNE_MS;
+    // After a reap round, nodes prune their rows one by one. A watch may also be deleting a value that has just expired.
+    const waitMs = this.options.repair?.reapEveryMs === undefined ? POLL_MS : PRUNE_MS;
     if (!this.poll(() => this.areSameBytes(key), waitMs)) blame('I3', `${name}: its owners differ`);
     this.checkLastRead({ key, name, authoritative: authoritative.length });
   }
