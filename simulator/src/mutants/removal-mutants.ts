@@ -50,8 +50,8 @@ export const REMOVAL_MUTANTS: readonly Mutant[] = [
     name: 'targets-keep-up-while-unplugged',
     breaks: 'I10: a holder that was off the bus reports that a new owner has its hints',
     file: 'storage/src/core/node.ts',
-    from: 'this.components.hints?.tick();',
-    to: 'if (readiness.ready) this.components.hints?.tick();',
+    from: 'this.components.hints?.tick(this.now.monoMs);',
+    to: 'if (readiness.ready) this.components.hints?.tick(this.now.monoMs);',
     killedBy: {
       file: 'simulator/src/scenarios/reconfiguration/hints-of-new-owners.test.ts',
       title:

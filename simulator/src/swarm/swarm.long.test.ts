@@ -26,6 +26,7 @@ describe('selected seeds', () => {
     ['a corrupt row of the only owner, during a cancelled rise of N,', 731_001_743],
     ['a watch that deletes an expired value while the owners are compared', 743_000_857],
     ['coordinators that take different nodes for slow after the faults', 743_000_203],
+    ['a holder of hints that is frozen during a move', 743_001_171],
     ['a commit that begins just before its deadline', 743_000_139],
   ] as const)('%s violates no invariant (seed %i)', { timeout: 120_000 }, ([, seed]) => {
     expect(runPlan(drawPlan(seed)).violations).toEqual([]);

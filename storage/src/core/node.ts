@@ -275,7 +275,7 @@ export class StorageNode implements Machine<StorageEvent, StorageEffect>, Cycle 
   private tick(): void {
     const { readiness, gossip, handoff, antiEntropy, scrubber, repairer, splitBrain, backupBarrier } =
       this.components;
-    this.components.hints?.tick();
+    this.components.hints?.tick(this.now.monoMs);
     if (readiness.ready) {
       handoff.offerAll(this, gossip.isAlive);
       antiEntropy.tick(this, gossip.isAlive);

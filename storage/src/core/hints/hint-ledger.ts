@@ -302,8 +302,8 @@ export class HintLedger {
    * Runs once a second, also while this node cannot offer its hints. Otherwise, when it is back on the bus, it would report
    * that their targets still keep up, and reads would switch to a node that lacks them (rule 10).
    */
-  tick(): void {
-    this.passes.tick((target) => this.countFor(target) > 0);
+  tick(nowMs: number): void {
+    this.passes.tick(nowMs, (target) => this.countFor(target) > 0);
   }
 
   /**

@@ -35,14 +35,14 @@ it.each([true, false])('a target keeps up for as long as it acknowledges new hin
   for (let second = 0; second < 5; second++) {
     passes.onPage('a', NO_KEY, [X], NO_KEY);
     if (acknowledges) passes.onAck('a', X);
-    passes.tick(() => true);
+    passes.tick(0, () => true);
   }
   expect(passes.keepsUp('a')).toBe(acknowledges);
 });
 
 it('the passes of a target add up although hints for it are rare', () => {
   const passes = beforeLastPass();
-  for (let second = 0; second < 60; second++) passes.tick(() => false);
+  for (let second = 0; second < 60; second++) passes.tick(0, () => false);
   passes.onPage('a', NO_KEY, [], NO_KEY);
   expect(passes.keepsUp('a')).toBe(true);
 });
@@ -50,9 +50,17 @@ it('the passes of a target add up although hints for it are rare', () => {
 it('a target that has left an offer unanswered for a second does not keep up until it responds', () => {
   const passes = beforeLastPass();
   passes.onPage('a', NO_KEY, [], NO_KEY);
-  passes.tick(() => true);
-  passes.tick(() => true);
+  passes.tick(0, () => true);
+  passes.tick(0, () => true);
   expect(passes.keepsUp('a')).toBe(false);
   passes.onPage('a', NO_KEY, [], NO_KEY);
   expect(passes.keepsUp('a')).toBe(true);
+});
+
+it('a target does not keep up with a hint that has waited while its holder was frozen', () => {
+  const passes = beforeLastPass();
+  passes.onPage('a', NO_KEY, [], NO_KEY);
+  passes.tick(0, () => false);
+  passes.tick(9_000, () => true);
+  expect(passes.keepsUp('a')).toBe(false);
 });

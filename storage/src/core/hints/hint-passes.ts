@@ -22,6 +22,7 @@ export const STEADY_PASSES = 5;
  */
 export class HintPasses {
   private readonly passes = new Map<string, Pass>();
+  private tickedMs = Number.POSITIVE_INFINITY;
 
   /** Whether the target fetches all its hints again and again, so that those which are left are new. */
   keepsUp(target: string): boolean {
@@ -49,9 +50,12 @@ export class HintPasses {
   }
 
   /** Runs once a second. A target that is owed nothing cannot fall behind. */
-  tick(isOwed: (target: string) => boolean): void {
+  tick(nowMs: number, isOwed: (target: string) => boolean): void {
+    // A node that was frozen has missed ticks, and its hints have waited meanwhile.
+    const ticks = Math.max(1, Math.floor((nowMs - this.tickedMs) / 1_000));
+    this.tickedMs = nowMs;
     for (const [target, pass] of this.passes)
-      if (isOwed(target) && ++pass.idleTicks > IDLE_TICKS_MAX) pass.completed = 0;
+      if (isOwed(target) && (pass.idleTicks += ticks) > IDLE_TICKS_MAX) pass.completed = 0;
   }
 }
 
