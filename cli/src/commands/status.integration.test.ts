@@ -51,6 +51,20 @@ test('status gives the age of the last backups, and warns if a complete one is o
   expect(jsonOf(await run('status', '-o', 'json'))).toMatchObject({ cluster: { backups } });
 });
 
+test('status names a slow node and a stalled backlog, and still exits with 0', async () => {
+  const slow = { replyMs: 610, othersMs: 8 };
+  show([node('storage-0', 'a', { slow, backlog: 100, stalledBacklog: 4_800 }), node('storage-1', 'a')]);
+  const { code, stdout, stderr } = await run('status');
+  expect(stderr.match(/\S+ is slow: .*? ms\./g)).toEqual([
+    'storage-0 is slow: it has recently taken 610 ms to reply, where the others take up to 8 ms.',
+  ]);
+  expect(stdout.toString()).toMatch(/storage-0 is behind, .* have 4,900 rows left/);
+  expect(code).toBe(0);
+  expect(jsonOf(await run('status', '-o', 'json'))).toMatchObject({
+    nodes: [{ slow, stalledBacklog: 4_800 }, {}],
+  });
+});
+
 test('status warns of a torn backup, and of a cluster that has never made a complete one', async () => {
   const backups = { lastCompleteAt: null, lastDegradedAt: null, lastTornAt: ago(2), overdue: true };
   show([node('storage-0', 'a')], { backups });

@@ -101,7 +101,10 @@ function typicalP99Ms(views: readonly NodeView[], work: WindowKind): number {
   return medianOf(all.filter(Number.isFinite)) ?? Infinity;
 }
 
-/** Of four nodes, two may carry twice the load, so the higher of the middle values counts. Of two, that is the slow one's. */
+/**
+ * Takes the higher of two middle values, because in unequal zones half of the nodes may carry twice the load. With only two
+ * values it takes the lower, or a slow node would be its own measure.
+ */
 function medianOf(all: readonly number[]): number | undefined {
   return all.toSorted((a, b) => a - b)[all.length > 2 ? all.length >> 1 : 0];
 }
