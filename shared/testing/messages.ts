@@ -288,6 +288,7 @@ export function kindsOf(any: Ingredients): Kinds {
       sentMs: any.number,
       capabilities: orAbsent(any.number),
       quietest: orAbsent(any.number),
+      wasSkipped: orAbsent(fc.boolean()),
     }),
     heartbeatAck: fc.record({
       kind: fc.constant('heartbeatAck'),

@@ -168,7 +168,7 @@ describe('the wire protocol', () => {
       topologyLayout,
     ];
     expect(sha256(...layouts), WHAT_TO_DO).toBe(
-      'b3d531f98cdeb73a27d1eaa10e0d1fa36fa73721ad6a33ac7fe0d42d842435c4',
+      '640b3d473b5c37ad1003a3d82b3e0d4c7cf245922ee716395263f956930943a9',
     );
   });
 

@@ -3,6 +3,7 @@ import type { Mutant } from './mutant.ts';
 const CATCH_UP = 'storage/src/core/anti-entropy/catch-up.ts';
 const LEAF_DIFFERENCES = 'storage/src/core/anti-entropy/leaf-differences.ts';
 const SCENARIOS = 'simulator/src/scenarios/recovery/catching-up.test.ts';
+const PRUNING = 'simulator/src/scenarios/reaping/while-pruning.test.ts';
 const LARGE = 'simulator/src/scenarios/large/healing.integration.test.ts';
 
 /** The trees hide these from the seeds, because they repair a small store at once. */
@@ -17,6 +18,48 @@ export const CATCH_UP_MUTANTS: readonly Mutant[] = [
       file: SCENARIOS,
       title:
         'a restart that gossip overlooks is noticed by its boot, and the coordinator knows of the backlog at once',
+    },
+  },
+  {
+    name: 'skipped-nodes-are-not-told',
+    breaks: 'rule 60: a node does not learn that a coordinator has sent it no copies',
+    file: 'storage/src/core/routes.ts',
+    from: 'if (message.wasSkipped) node.antiEntropy.catchUp.onSkipped();',
+    to: '',
+    killedBy: {
+      file: SCENARIOS,
+      title:
+        'a node gets the writes that a coordinator has stopped sending to it, although gossip calls it alive',
+    },
+  },
+  {
+    name: 'refills-send-unpruned-rows',
+    breaks: 'rule 8: a refill sends what the last round has reaped',
+    file: 'storage/src/core/refill/refill-server.ts',
+    from: 'pruner.asPruned(stored)',
+    to: 'stored',
+    killedBy: {
+      file: PRUNING,
+      title: 'a lost disk is refilled after round 1, with the rows that the pass will leave',
+    },
+  },
+  {
+    name: 'repairs-send-unpruned-rows',
+    breaks: 'rule 8: the repair of a corrupt row brings what the last round has reaped',
+    file: 'storage/src/core/anti-entropy/merkle-exchange.ts',
+    from: 'this.pruner.asPruned(rows)',
+    to: 'rows',
+    killedBy: { file: PRUNING, title: 'a corrupt row is repaired with the row that the pass will leave' },
+  },
+  {
+    name: 'unpruned-vnodes-are-compared',
+    breaks: 'rule 8: anti-entropy compares a vnode that the pass has not reached',
+    file: 'storage/src/core/anti-entropy/merkle-exchange.ts',
+    from: ' && this.pruner.hasPassed(vnode)',
+    to: '',
+    killedBy: {
+      file: PRUNING,
+      title: 'the trees repair a vnode that the round has skipped, and leave the others alone',
     },
   },
   {

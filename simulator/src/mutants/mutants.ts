@@ -552,7 +552,7 @@ export const MUTANTS: readonly Mutant[] = [
     name: 'no-hint-taken',
     breaks: 'rule 5: a fallback acknowledges a write without storing a hint',
     file: REPLICAS,
-    from: "assert(this.hints !== undefined, 'a ready node has a hint ledger');\n      this.hints.put(at, before, row);",
+    from: "assert(this.hints !== undefined, 'a ready node has a hint ledger');\n      this.hints.put(at, before, next);",
     to: "assert(this.hints !== undefined, 'a ready node has a hint ledger');",
   },
   {
@@ -906,8 +906,8 @@ export const MUTANTS: readonly Mutant[] = [
     name: 'refill-forgets-rows-that-differ',
     breaks: 'rule 13: a refill sends only missing rows, not those that differ',
     file: REFILL_SERVER,
-    from: 'if (have.get(prefix) === shortHash(hash)) continue;',
-    to: 'if (have.has(prefix)) continue;',
+    from: 'have.get(prefix) === shortHash(hash)',
+    to: 'have.has(prefix)',
   },
   {
     name: 'disk-not-checked',
@@ -1103,8 +1103,8 @@ export const MUTANTS: readonly Mutant[] = [
     name: 'reaped-while-written',
     breaks: 'rule 8: a row is pruned although it was written after the round began',
     file: PRUNER,
-    from: 'if (changedIn < reapEpoch) return',
-    to: 'if (changedIn > 0) return',
+    from: 'if (changedIn >= reapEpoch) return',
+    to: 'if (changedIn < 0) return',
   },
   {
     name: 'sent-on-behind-a-round',

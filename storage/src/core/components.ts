@@ -151,7 +151,7 @@ export class Components {
 
     const runner = (this.runner = new Runner(jobs, rateLimitsOf(repair), options.volume));
     this.changes = new ChangeServer(options, runner);
-    const pruner = (this.pruner = new Pruner(store, options.receiptMs));
+    const pruner = (this.pruner = new Pruner(store, options.clusterKey, options.receiptMs));
     const replicas = (this.replicas = new Replicas(options, pruner, this.changes));
     this.intents = new Intents(cycle, store, replicas, this.coordinators, runner);
     this.majorityLoss = new MajorityLossAlarm(name, store, replicas);

@@ -23,17 +23,6 @@ const cleanup = (kind: 'drop' | 'hint'): Job => ({
   progress: (node) => (trusted(node)?.cleanup.pending === kind ? trusted(node)?.cleanup.progress : undefined),
 });
 
-const pruning = (isUrgent: boolean): Job => ({
-  rows: 'in order',
-  isWriting: true,
-  isDue: ({ readiness, pruner }) => readiness.ready && pruner.isRunning && pruner.isUrgent === isUrgent,
-  run: ({ pruner, replicas }, _cycle, size) => {
-    const before = replicas.mutations;
-    const work = pruner.runSlice(size, (at, value) => replicas.pruneIfDue(at, value));
-    return work && { ...work, rowsWritten: replicas.mutations - before };
-  },
-});
-
 const onHost = (name: HostJobName): Omit<Job, 'rows'> => ({
   isDue: (node) => node.options.hostJobs?.isWaiting(name) === true,
   run: (node, _cycle, size) => {
@@ -121,8 +110,17 @@ export const JOBS: Readonly<Record<JobName, Job>> = {
   },
 
   // Deleted and expired data. A sweep writes its rows once the other owners have agreed.
-  prune: { ...pruning(false), progress: (node) => node.pruner.progress },
-  urgent_prune: { ...pruning(true), restoresCopies: true },
+  prune: {
+    rows: 'in order',
+    isWriting: true,
+    isDue: ({ readiness, pruner }) => readiness.ready && pruner.isRunning,
+    run: ({ pruner, replicas }, _cycle, size) => {
+      const before = replicas.mutations;
+      const work = pruner.runSlice(size, (at, value) => replicas.pruneIfDue(at, value));
+      return work && { ...work, rowsWritten: replicas.mutations - before };
+    },
+    progress: (node) => node.pruner.progress,
+  },
   // Each slice waits for the other owners, so small slices would fall behind the writes on a saturated node.
   sweep: { rows: 'in order', rowsMin: 64, mustKeepUp: true },
 

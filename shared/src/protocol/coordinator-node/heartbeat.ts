@@ -30,6 +30,8 @@ export const heartbeat = withTail(
     capabilities: { tag: 192, schema: varint },
     /** Only 0.5.0 reads it: the weight of the recent requests of the coordinator's quietest tenant. Later releases send 0. */
     quietest: { tag: 193, schema: varint },
+    /** The coordinator has taken the node for silent, and so has sent it no copies for a while (rule 60). */
+    wasSkipped: { tag: 194, schema: bool },
   },
 );
 

@@ -198,6 +198,26 @@ it('a node gets the writes that it missed in a change of NATS server, which goss
   expect(lacking()).toBe(0);
 });
 
+it('a node gets the writes that a coordinator has stopped sending to it, although gossip calls it alive', () => {
+  const story = new Story({ seed: 1, storage: 3, repair });
+  const { world } = story;
+  const changes = world.logCount('member_changed');
+  world.partition('p', 'n1');
+  story.written(story.put('p', 'v', { key: keyNamed('first') }));
+  expect(world.until(() => world.coordinator('p').node('n1').wasSkipped, 2_000)).toBeDefined();
+  for (const key of MISSED) story.written(story.put('p', 'v', { key }));
+  world.heal();
+  const lacking = () => MISSED.filter((key) => !story.row('n1', 'rows', key)).length;
+  world.run(10);
+  expect(lacking()).toBe(MISSED.length);
+  world.run(5_000);
+  expect(world.logCount('member_changed')).toBe(changes);
+  expect(lacking()).toBe(0);
+  const requests = world.tap({ kind: 'pushRequest' }, 'watch');
+  world.run(10_000);
+  expect(requests.seen).toBeLessThan(10);
+});
+
 it('a holder that has restarted still reports its hints as a backlog', () => {
   const story = new Story({ seed: 1, storage: 4, repair });
   const { world, A, D } = story;

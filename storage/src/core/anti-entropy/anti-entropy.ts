@@ -116,7 +116,7 @@ export class AntiEntropy {
     this.pruner = pruner;
     this.runner = runner;
     this.observer = observer;
-    this.catchUp = new CatchUp(options.name, options.store, replicas, runner, this.credits);
+    this.catchUp = new CatchUp(options.name, options.store, replicas, pruner, runner, this.credits);
     this.firstRoundFraction = random();
   }
 
@@ -126,8 +126,14 @@ export class AntiEntropy {
     // Another generation of the cluster can have a different number of vnodes.
     const before = this.state?.ring.vnodes === ring.vnodes ? this.state : undefined;
     const trees = before?.trees ?? new Trees(store, ring.vnodes);
-    const exchange = new MerkleExchange(name, store, this.credits, ring, trees, (prefix, nowMs) =>
-      this.observer.onCorruptRow(prefix, nowMs),
+    const exchange = new MerkleExchange(
+      name,
+      store,
+      this.credits,
+      ring,
+      trees,
+      this.pruner,
+      (prefix, nowMs) => this.observer.onCorruptRow(prefix, nowMs),
     );
     this.state = {
       ring,
@@ -202,13 +208,7 @@ export class AntiEntropy {
     this.credits.onMessage(peer, from.boot);
     if (message.kind === 'rowsRequest' && message.areShed)
       return this.catchUp.onShedByPeer(peer, message.prefixes);
-    // Only a peer that has pruned begins a comparison.
-    if (message.kind === 'treeRoots' || message.kind === 'rowsRequest') this.pruner.isUrgent = true;
-    // Until pruning is done, our trees include what peers have already pruned. Comparing would bring it back.
-    if (!this.pruner.isDone && isTreeMessage(message)) return;
     if (message.kind === 'treeRoots' && this.isPaused(cycle, 'from', peer)) return;
-    // Sending rows would bring it back too. The requester retries.
-    if (this.pruner.isRunning && message.kind === 'rowsRequest') return;
     const isPush =
       message.kind === 'pushRequest' || (message.kind === 'rowsResponse' && message.requestId === 0);
     // The sender tries again, as after a lost frame.
@@ -278,7 +278,7 @@ export class AntiEntropy {
     isAlive: (name: string) => boolean,
   ): void {
     const { name, store } = this.options;
-    if (!this.pruner.isDone || !store.hasRoomFor('copies')) return;
+    if (!store.hasRoomFor('copies')) return;
     const { monoMs } = cycle.now;
     const peers = ring.topology.members.map((member) => member.name);
     const others = peers.filter((peer) => peer !== name && isAlive(peer) && exchange.sharesVnodesWith(peer));
@@ -299,15 +299,10 @@ export class AntiEntropy {
   }
 
   private scheduleSlice(cycle: Cycle, state: TopologyState): void {
-    if (!this.isBusy(state)) return;
+    if (!state.exchange.isBusy) return;
     this.runner.repeat(cycle, 'anti_entropy', (later, size) =>
-      this.isBusy(state) ? state.exchange.runSlice(later, size) : undefined,
+      state.exchange.isBusy ? state.exchange.runSlice(later, size) : undefined,
     );
-  }
-
-  /** A node sends no rows until it has pruned them. */
-  private isBusy({ exchange }: TopologyState): boolean {
-    return exchange.isBusy && !this.pruner.isRunning;
   }
 
   /** Adds the next rows to the trees, and returns them. */
@@ -359,10 +354,6 @@ function withoutSecondCopies(
     if (!isSecond) firstCopies.add(digest);
     return !isSecond;
   });
-}
-
-function isTreeMessage(message: AntiEntropyMessage): message is TreeMessage {
-  return message.kind === 'treeRoots' || message.kind === 'treeNodes' || message.kind === 'treeRows';
 }
 
 /** Checks the constraints that the wire schema cannot express. */

@@ -7,10 +7,11 @@ import type { Ring } from '@circlet/shared/ring/topology.ts';
 import type { SliceSize, Work } from '../background/job.ts';
 import type { Runner } from '../background/runner.ts';
 import { type Cycle, log, send } from '../effects.ts';
-import { isRow, type Replicas } from '../replica/replicas.ts';
+import type { Pruner } from '../reaping/pruner.ts';
+import type { Replicas } from '../replica/replicas.ts';
 import type { Locator, Store } from '../store/store.ts';
-import { rowsAt } from '../transfer/positions.ts';
-import { partBytes, partsOfRow } from '../transfer/state-parts.ts';
+import { partsOfEntries, rowsAt } from '../transfer/positions.ts';
+import { partBytes } from '../transfer/state-parts.ts';
 import { MissedWrites } from './missed-writes.ts';
 import { type PushCredits, windowAmong } from './push-credits.ts';
 import { ShedCopies } from './shed-copies.ts';
@@ -44,6 +45,7 @@ export class CatchUp {
   private readonly name: string;
   private readonly store: Store;
   private readonly replicas: Replicas;
+  private readonly pruner: Pruner;
   private readonly runner: Runner;
   private readonly credits: PushCredits;
   private peers = new Map<string, Peer>();
@@ -54,13 +56,21 @@ export class CatchUp {
   private ticks = 0;
   /** Whether coordinators find a fallback for an absent owner, whose hint then delivers the write. */
   private hasFallbacks = false;
-  /** Whether the peers have yet to hear that this node was off the bus. */
+  /** Whether the peers have yet to hear that this node has missed copies of writes. */
   private hasLostFrames = false;
 
-  constructor(name: string, store: Store, replicas: Replicas, runner: Runner, credits: PushCredits) {
+  constructor(
+    name: string,
+    store: Store,
+    replicas: Replicas,
+    pruner: Pruner,
+    runner: Runner,
+    credits: PushCredits,
+  ) {
     this.name = name;
     this.store = store;
     this.replicas = replicas;
+    this.pruner = pruner;
     this.runner = runner;
     this.credits = credits;
   }
@@ -143,6 +153,11 @@ export class CatchUp {
     for (const name of this.absences.keys()) this.onDropped(name);
   }
 
+  /** Records that a coordinator has stopped sending to this node for a while. That happens sooner than gossip suspects it. */
+  onSkipped(): void {
+    this.hasLostFrames = true;
+  }
+
   /** A peer grants one window beyond what it has stored, and none while its disk is full. */
   onGrant(cycle: Cycle, name: string, limit: number, members: number): void {
     const absence = this.absences.get(name);
@@ -204,7 +219,7 @@ export class CatchUp {
 
   private advance(cycle: Cycle, peer: Peer): void {
     const { name, boot } = peer;
-    // A node that is full, or was off the bus for a moment, misses writes although gossip calls it alive.
+    // A node that is full, has paused, or was off the bus for a moment, misses writes although gossip calls it alive.
     if (this.hasLostFrames || !this.store.hasRoomFor('values'))
       cycle.effects.push(
         send({ role: 'storage', name, boot }, { kind: 'pushGrant', limit: 0, hasDropped: true }),
@@ -263,7 +278,8 @@ export class CatchUp {
     while (missed.unsent > 0 && prefixes.length < size.rows && bytes < bytesMax) {
       const prefix = missed.take();
       prefixes.push(prefix);
-      for (const part of this.isShared(name, prefix) ? this.partsAt(prefix) : []) {
+      const rows = this.isShared(name, prefix) ? rowsAt(this.store, prefix) : [];
+      for (const part of partsOfEntries(this.pruner.asPruned(rows))) {
         parts.push(part);
         bytes += partBytes(part);
       }
@@ -272,14 +288,6 @@ export class CatchUp {
     missed.onSent(prefixes, this.credits.pushedTo(name));
     this.credits.request(cycle, name);
     return { rows: prefixes.length, bytes, transferred: bytes };
-  }
-
-  /** `find` prunes each row, so catching up need not wait for the pass after a reap round, which can take hours (rule 8). */
-  private partsAt(prefix: number): readonly WireStatePart[] {
-    return rowsAt(this.store, prefix).flatMap(({ at }) => {
-      const row = this.replicas.find('rows', at);
-      return isRow(row) ? partsOfRow(at.key, row) : [];
-    });
   }
 }
 

@@ -4,6 +4,8 @@ import { positionOf, prefixOf } from '@circlet/shared/ring/position.ts';
 import { beforeEach, describe, expect, it } from 'vitest';
 import type { Cycle } from '../effects.ts';
 import { MemoryStore } from '../store/memory-store.ts';
+import { Pruner } from '../reaping/pruner.ts';
+import { DIGEST_KEY } from '../../../testing/one-key.ts';
 import { ringOf } from '../../../testing/ring.ts';
 import { fill, keysOf, stateOfBytes } from '../../../testing/rows.ts';
 import { PushCredits } from './push-credits.ts';
@@ -26,7 +28,15 @@ describe('Merkle exchange tasks', () => {
     trees.build(1_000);
     const credits = new PushCredits();
     credits.onGrant('b', Number.MAX_SAFE_INTEGER);
-    exchange = new MerkleExchange('a', store, credits, RING, trees, () => undefined);
+    exchange = new MerkleExchange(
+      'a',
+      store,
+      credits,
+      RING,
+      trees,
+      new Pruner(store, DIGEST_KEY),
+      () => undefined,
+    );
     cycle = { now: { monoMs: 1_000, wallMs: 1_000 }, effects: [] };
   });
 

@@ -26,6 +26,7 @@ import type { MessageOf } from '@circlet/shared/protocol/message.ts';
 import type { WireStatePart } from '@circlet/shared/protocol/state-part.ts';
 import { RESTORED_DISK, type Ring } from '@circlet/shared/ring/topology.ts';
 import { toPeer, type Cycle } from '../effects.ts';
+import type { Pruner } from '../reaping/pruner.ts';
 import { paginate, partBytes } from '../transfer/state-parts.ts';
 import { type Entry, type Store, valueBytes } from '../store/store.ts';
 import { BYTES_PER_ROW } from '../background/budget.ts';
@@ -71,6 +72,7 @@ export class MerkleExchange {
   private readonly receivers = new Set<string>();
   private readonly ring: Ring;
   private readonly trees: Trees;
+  private readonly pruner: Pruner;
   private readonly onCorrupt: CorruptRowHandler;
   private readonly peers: ReadonlySet<string>;
   private readonly tasks = new Tasks();
@@ -93,6 +95,7 @@ export class MerkleExchange {
     credits: PushCredits,
     ring: Ring,
     trees: Trees,
+    pruner: Pruner,
     onCorrupt: CorruptRowHandler,
   ) {
     this.name = name;
@@ -100,6 +103,7 @@ export class MerkleExchange {
     this.credits = credits;
     this.ring = ring;
     this.trees = trees;
+    this.pruner = pruner;
     this.onCorrupt = onCorrupt;
     const owners = Array.from({ length: ring.vnodes }, (_, vnode) => ring.owners(vnode));
     this.peers = new Set(owners.filter((names) => names.includes(name)).flat());
@@ -222,8 +226,10 @@ export class MerkleExchange {
     }
   }
 
+  /** Only a vnode that is pruned is compared, so the rows that a comparison finds can be sent as they are. */
   private canCompare(vnode: number, peer: string): boolean {
-    return this.participates(vnode, this.name) && this.participates(vnode, peer) && this.trees.isBuilt(vnode);
+    const isReady = this.trees.isBuilt(vnode) && this.pruner.hasPassed(vnode);
+    return isReady && this.participates(vnode, this.name) && this.participates(vnode, peer);
   }
 
   /**
@@ -543,7 +549,7 @@ export class MerkleExchange {
       const rows = rowsAt(this.store, prefix);
       this.left.rows--;
       this.charge(cycle, rows);
-      const parts = partsOfEntries(rows);
+      const parts = partsOfEntries(this.pruner.asPruned(rows));
       entries.push(...parts);
       for (const part of parts) bytes += partBytes(part);
       done++;

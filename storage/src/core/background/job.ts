@@ -21,7 +21,6 @@ export type JobName =
   | 'repair_merge'
   | 'scrub'
   | 'prune'
-  | 'urgent_prune'
   | 'sweep'
   | 'intent_sweep'
   | 'key_count'

@@ -125,19 +125,9 @@ export function startOf(store: Store): CopyStart {
  */
 function pruningOf(store: Store): CopyStart['prunedRow'] {
   const document = store.readMeta('topology');
-  const pruner = new Pruner(store);
+  const pruner = new Pruner(store, NO_SECRET);
   if (document !== undefined) pruner.adopt(new Ring(decodeTopology(document), NO_SECRET), true);
-  return (at, value) => {
-    if (pruner.isDone) return value;
-    const row = decodeRow(value);
-    const state = stateOf(row);
-    const pruned = (pruner.pruningFor(at, row) ?? (() => state))(state);
-    if (pruned === state) return value;
-    return (
-      pruned &&
-      encodeRow({ ...row, ...stateFields(NO_SECRET, pruned, idsOf(idsInMask(state, row.singleAttempt))) })
-    );
-  };
+  return pruner.prunedValue;
 }
 
 /** A restore computes all digests again. */

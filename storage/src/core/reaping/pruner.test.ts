@@ -19,7 +19,7 @@ it('a node prunes only the vnodes of the last round, since it may have restored 
   const isPruned = (reapEpoch: number) => {
     const topology = topologyOf(['a', 'b', 'c'], 10);
     const epochs = [9, ...topology.owners.slice(1).map(() => reapEpoch)];
-    const pruner = new Pruner(new MemoryStore());
+    const pruner = new Pruner(new MemoryStore(), DIGEST_KEY);
     pruner.adopt(new Ring({ ...topology, reaped: { atMs: 0, expiredMs: 5, epochs } }, DIGEST_KEY), true);
     return pruner.pruningFor(at, row) !== undefined;
   };
@@ -33,7 +33,7 @@ it('a pass goes on after a restart, unless a later round has ended, and asks for
   const rowsReadAfterStart = (reapEpoch: number) => {
     const topology = topologyOf(['a', 'b', 'c'], 10);
     const reaped = { atMs: 0, expiredMs: 5, epochs: topology.owners.map(() => reapEpoch) };
-    const pruner = new Pruner(store);
+    const pruner = new Pruner(store, DIGEST_KEY);
     pruner.adopt(new Ring({ ...topology, reaped }, DIGEST_KEY), true);
     return pruner.runSlice({ rows: 11_000, bytes: Number.POSITIVE_INFINITY }, () => undefined)?.rows;
   };

@@ -2,12 +2,22 @@ import { isAtomicKey } from '@circlet/shared/atomic/key.ts';
 import { type AtomicPruning, isAtomicPrunable, pruneAtomic } from '@circlet/shared/atomic/prune.ts';
 import { RECEIPT_MS } from '@circlet/shared/atomic/receipts.ts';
 import { isPrunable, prune, pruneBusy } from '@circlet/shared/causality/prune.ts';
-import type { KeyState } from '@circlet/shared/causality/key-state.ts';
+import { idsOf, type KeyState } from '@circlet/shared/causality/key-state.ts';
+import { idsInMask } from '@circlet/shared/causality/single-attempt-mask.ts';
 import { Reader, Writer } from '@circlet/shared/codec/bytes.ts';
+import type { SipKey } from '@circlet/shared/hash/siphash.ts';
 import { rangeOf } from '@circlet/shared/merkle/range.ts';
 import type { Ring } from '@circlet/shared/ring/topology.ts';
-import type { Row } from '../store/row.ts';
-import { cursorAfter, justBefore, type Locator, shareUpTo, type Store, valueBytes } from '../store/store.ts';
+import { decodeRow, encodeRow, type Row, stateFields, stateOf } from '../store/row.ts';
+import {
+  cursorAfter,
+  type Entry,
+  justBefore,
+  type Locator,
+  shareUpTo,
+  type Store,
+  valueBytes,
+} from '../store/store.ts';
 import type { SliceSize, Work } from '../background/job.ts';
 import { BusyRows } from './busy-rows.ts';
 
@@ -17,25 +27,26 @@ import { BusyRows } from './busy-rows.ts';
  * In a reaped vnode, a row that has not been written since the round began is identical on all owners, so
  * each owner can prune it on its own and get the same result. A row is pruned when it is next accessed or
  * when a background pass reaches it, whichever comes first. Owners therefore agree from the epoch that ends
- * the round, although their Merkle trees differ until the pass is complete.
+ * the round, although the Merkle trees of a vnode differ until the pass has left it behind. Whatever a node sends to
+ * a peer or a backup meanwhile goes through {@link asPruned}, so nothing else waits for the pass.
  */
 export class Pruner {
   private readonly store: Store;
+  private readonly digestKey: SipKey;
   private readonly receiptMs: number;
   private ring: Ring | undefined;
   /** The last row that the background pass has visited. */
   private cursor: Locator | undefined;
   private unsavedRows = 0;
   isDone = true;
-  /** A refill or anti-entropy waits for the pass, so it takes all the room that requests leave. */
-  isUrgent = false;
   /**
    * The busy rows of the latest round. The reaper drops them once every write that was in flight during the
    * round has ended.
    */
   busy: BusyRows | undefined;
 
-  constructor(store: Store, receiptMs = RECEIPT_MS) {
+  constructor(store: Store, digestKey: SipKey, receiptMs = RECEIPT_MS) {
+    this.digestKey = digestKey;
     this.receiptMs = receiptMs;
     this.store = store;
   }
@@ -46,7 +57,6 @@ export class Pruner {
    */
   adopt(ring: Ring, isMember: boolean): void {
     const isNew = ring.lastReapEpoch !== (this.ring?.lastReapEpoch ?? 0);
-    const isStarting = this.ring === undefined;
     this.ring = ring;
     const { reaping, epoch } = ring.topology;
     if (reaping !== undefined) this.busy = new BusyRows(epoch, ring.vnodes);
@@ -54,8 +64,6 @@ export class Pruner {
     if (!isNew) return;
     const { completed, begun } = passesOf(this.store);
     this.cursor = begun?.reapEpoch === ring.lastReapEpoch ? justBefore(begun.prefix) : undefined;
-    // A node that has been down needs repair.
-    this.isUrgent = isStarting;
     this.isDone = !isMember || ring.lastReapEpoch === completed;
   }
 
@@ -65,20 +73,68 @@ export class Pruner {
    */
   pruningFor(at: Locator, { changedIn, suspectSince }: Row): PruneState | undefined {
     // A row that replaced a corrupt one may lack writes that the other owners had when the round began.
-    if ((this.isDone && this.busy === undefined) || this.ring === undefined || suspectSince !== undefined)
-      return undefined;
+    if (this.isDone || this.ring === undefined || suspectSince !== undefined) return undefined;
     const reapEpoch = this.ring.reapEpochOf(rangeOf(at.prefix, 0, this.ring.vnodes).vnode);
     // The last round skipped this vnode. Earlier rounds are applied already, and must not touch rows restored
     // from a backup since.
     if (reapEpoch !== this.ring.lastReapEpoch) return undefined;
+    if (changedIn >= reapEpoch) return undefined;
     const expiredMs = this.ring.topology.reaped?.expiredMs ?? 0;
-    if (changedIn < reapEpoch && !this.isDone && isAtomicKey(at.key))
-      return (state) => pruneAtomic(state, reapEpoch, expiredMs, this.atomicPruning);
-    if (changedIn < reapEpoch) return this.isDone ? undefined : (state) => prune(state, reapEpoch, expiredMs);
-    // Repeated on every access, because a write that was in flight when the round ended can bring the old ids
-    // back.
-    const superseded = this.busy?.epoch === reapEpoch ? this.busy.supersededAtStart(at) : undefined;
-    return superseded && ((state) => pruneBusy(state, superseded));
+    return isAtomicKey(at.key)
+      ? (state) => pruneAtomic(state, reapEpoch, expiredMs, this.atomicPruning)
+      : (state) => prune(state, reapEpoch, expiredMs);
+  }
+
+  /**
+   * Returns scanned rows as the pass will leave them, and writes nothing. An unpruned row would bring back what its
+   * receiver has removed, or would never be pruned there.
+   */
+  readonly asPruned = (entries: readonly Entry[]): readonly Entry[] => {
+    if (this.isDone) return entries;
+    return entries.flatMap((entry): Entry | [] => {
+      if (entry.kind === 'corrupt') return entry;
+      const value = this.prunedValue(entry.at, entry.value);
+      return value === undefined ? [] : { ...entry, value };
+    });
+  };
+
+  /** Does that for one row. Returns undefined if the pass will remove it. */
+  readonly prunedValue = (at: Locator, value: Uint8Array): Uint8Array | undefined => {
+    if (this.isDone) return value;
+    const row = decodeRow(value);
+    const pruneState = this.pruningFor(at, row);
+    if (pruneState === undefined) return value;
+    const state = stateOf(row);
+    const pruned = pruneState(state);
+    if (pruned === state) return value;
+    return pruned && encodeRow(this.withState(row, state, pruned));
+  };
+
+  /**
+   * Returns a row that is about to be written, without its old superseded ids if it was busy during the round. That is
+   * repeated with every write, because one that was in flight when the round ended can bring the ids back.
+   */
+  withoutOldIds(at: Locator, row: Row): Row {
+    const { ring, busy } = this;
+    if (ring === undefined || busy === undefined || row.suspectSince !== undefined) return row;
+    const isReaped = ring.reapEpochOf(rangeOf(at.prefix, 0, ring.vnodes).vnode) === busy.epoch;
+    const ids = isReaped ? busy.supersededAtStart(at) : undefined;
+    if (ids === undefined) return row;
+    const state = stateOf(row);
+    const pruned = pruneBusy(state, ids);
+    return pruned === state ? row : this.withState(row, state, pruned);
+  }
+
+  /** Returns the row with `pruned` in place of its `state`. */
+  withState(row: Row, state: KeyState, pruned: KeyState): Row {
+    return { ...row, ...stateFields(this.digestKey, pruned, idsOf(idsInMask(state, row.singleAttempt))) };
+  }
+
+  /** Returns whether the vnode has nothing left to prune. Until then, its tree differs from that of an owner which is ahead. */
+  hasPassed(vnode: number): boolean {
+    const { ring } = this;
+    if (this.isDone || ring === undefined || ring.reapEpochOf(vnode) !== ring.lastReapEpoch) return true;
+    return shareUpTo(this.cursor) >= (vnode + 1) / ring.vnodes;
   }
 
   /** Returns whether a reap round would have anything to remove from this state now. */
@@ -90,11 +146,7 @@ export class Pruner {
     return { generation: this.ring?.topology.generation ?? '', receiptMs: this.receiptMs };
   }
 
-  /**
-   * Whether the background pass is running. Until it ends, the store holds data that other owners have
-   * already removed, and sending rows to a peer would resurrect that data. A read-only store cannot prune, so its
-   * pass does not run.
-   */
+  /** Whether the background pass is running. A read-only store cannot prune, so its pass does not run. */
   get isRunning(): boolean {
     return !this.isDone && !this.store.readOnly;
   }
@@ -121,7 +173,7 @@ export class Pruner {
     return { rows: entries.length, bytes: valueBytes(entries) };
   }
 
-  /** Lets a restart go on from here. A pass over a large store takes hours, and anti-entropy waits for it. */
+  /** Lets a restart go on from here. A pass over a large store takes hours. */
   private saveProgress(prefix: number): void {
     this.unsavedRows = 0;
     const writer = new Writer();

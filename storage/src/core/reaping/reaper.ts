@@ -98,8 +98,8 @@ export class Reaper {
   private readyCheck: { readonly sinceMs: number; readonly ready: Map<string, number> } | undefined;
   private nextReadyCheckMs = Number.NEGATIVE_INFINITY;
   /**
-   * The node passes no ready check until it has rested for as long as it pruned. Anti-entropy waits for the pruning,
-   * which on a large store outlasts the interval between rounds, and so it would never run.
+   * The node passes no ready check until it has rested for as long as it pruned. On a large store a pass outlasts the
+   * interval between rounds. Without the rest it would never stop, and anti-entropy would hardly reach the last vnodes.
    */
   private restSeconds = 0;
 

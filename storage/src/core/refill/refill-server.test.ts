@@ -3,6 +3,8 @@ import { shortHash } from '@circlet/shared/merkle/hash.ts';
 import * as fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import { groupByPosition } from '../transfer/positions.ts';
+import { Pruner } from '../reaping/pruner.ts';
+import { DIGEST_KEY } from '../../../testing/one-key.ts';
 import { keysOf, putRow, readsOf, stateOfBytes } from '../../../testing/rows.ts';
 import { Trees } from '../anti-entropy/trees.ts';
 import { MemoryStore } from '../store/memory-store.ts';
@@ -36,7 +38,7 @@ function refillFrom(rows: readonly Owned[]): {
   });
   const [trees, requesterTrees] = [new Trees(store, VNODES), new Trees(requester, VNODES)];
   for (const each of [trees, requesterTrees]) each.build(1_000);
-  const source = { store, trees, vnodes: VNODES };
+  const source = { store, pruner: new Pruner(store, DIGEST_KEY), trees, vnodes: VNODES };
   const reads = readsOf(store);
   const sent: string[] = [];
   const have = groupByPosition(requester.scan('rows', undefined, 1_000));

@@ -16,7 +16,7 @@ import type { Ring } from '@circlet/shared/ring/topology.ts';
 import { DuplicateFilter } from '@circlet/shared/protocol/pages.ts';
 import type { SliceSize, Work } from '../background/job.ts';
 import type { Slice, Runner } from '../background/runner.ts';
-import { partsOfEntries, scanRange } from '../transfer/positions.ts';
+import { groupByPosition, partsOfEntries, scanRange } from '../transfer/positions.ts';
 import type { Trees } from '../anti-entropy/trees.ts';
 import { paginate, partBytes } from '../transfer/state-parts.ts';
 import { type Store, valueBytes } from '../store/store.ts';
@@ -50,10 +50,7 @@ export class RefillServer {
     const { name, store, pruner } = this.options;
     const { ring, trees, requests } = must(this.current, 'only a member serves refills');
     validate(ring, name, from, request);
-    pruner.isUrgent = true;
-    // Unpruned rows would bring back what the other owners have reaped. The requester retries.
-    if (pruner.isRunning) return;
-    const source = { store, trees, vnodes: ring.vnodes };
+    const source = { store, pruner, trees, vnodes: ring.vnodes };
     const respond: Slice = (later, size) => {
       if (!this.answered.add(from, request.id)) return undefined;
       const { pages, work } = refillPages(source, request, request.refillLeaves?.leaves ?? [], size);
@@ -75,13 +72,14 @@ function validate(ring: Ring, name: string, from: string, { vnode, first, end }:
 
 interface RefillSource {
   readonly store: Store;
+  readonly pruner: Pruner;
   readonly trees: Trees;
   readonly vnodes: number;
 }
 
 /** Returns the rows that the requester lacks, from the start of the key range up to about `size`. */
 export function refillPages(
-  { store, trees, vnodes }: RefillSource,
+  { store, pruner, trees, vnodes }: RefillSource,
   { id, vnode, first, end, rows, parts }: RefillRequest,
   leaves: readonly string[],
   size: SliceSize,
@@ -99,15 +97,19 @@ export function refillPages(
     const bytesRead = have.size === 0 ? size.bytes : BYTES_COMPARED_MAX;
     const range = scanRange(store, reached, end, { entries: size.rows, bytes: bytesRead });
     ({ reached } = range);
-    for (const { prefix, hash, entries: stored } of range.positions) {
+    for (const position of range.positions) {
+      const { prefix, entries: stored } = position;
       read.rows += stored.length;
       read.bytes += valueBytes(stored);
       if (bytes > size.bytes) {
         reached = prefix;
         break;
       }
-      if (have.get(prefix) === shortHash(hash)) continue;
-      for (const part of partsOfEntries(stored)) {
+      // The requester may have the pruned row from another source.
+      const pruned = pruner.asPruned(stored);
+      const hash = pruned === stored ? position.hash : groupByPosition(pruned)[0]?.hash;
+      if (hash === undefined || have.get(prefix) === shortHash(hash)) continue;
+      for (const part of partsOfEntries(pruned)) {
         entries.push(part);
         bytes += partBytes(part);
       }

@@ -434,7 +434,7 @@ function nextSuspectSince(
 /** The time after which no request that began earlier can still be in flight. */
 export const IN_FLIGHT_MS_MAX = TIMEOUT_MS_MAX + CLOCK_ERROR_MS;
 
-function sameRow(a: Row, b: Row): boolean {
+export function sameRow(a: Row, b: Row): boolean {
   return (
     a.digest === b.digest &&
     a.singleAttempt === b.singleAttempt &&

@@ -1,5 +1,5 @@
 import { assert } from '@circlet/shared/assert.ts';
-import { emptyState, idsOf, type KeyState } from '@circlet/shared/causality/key-state.ts';
+import { emptyState, type KeyState } from '@circlet/shared/causality/key-state.ts';
 import { decodeState, digestOfEncoded } from '@circlet/shared/causality/state-codec.ts';
 import { DecodeError, latin1 } from '@circlet/shared/codec/bytes.ts';
 import type { SipKey } from '@circlet/shared/hash/siphash.ts';
@@ -20,17 +20,10 @@ import {
   type MergeResult,
   type Minter,
   NOT_A_HINT,
+  sameRow,
 } from './replica.ts';
 import type { Pruner } from '../reaping/pruner.ts';
-import {
-  decodeRow,
-  encodeRow,
-  encodeRowBriefly,
-  type Row,
-  stampOf,
-  stateFields,
-  stateOf,
-} from '../store/row.ts';
+import { decodeRow, encodeRow, encodeRowBriefly, type Row, stampOf, stateOf } from '../store/row.ts';
 import { idsInMask } from '@circlet/shared/causality/single-attempt-mask.ts';
 import type { Entry, Locator, Lookup, Store, Table } from '../store/store.ts';
 import { liveValueOf } from '../usage/live-value.ts';
@@ -119,11 +112,7 @@ export class Replicas {
     const decoded = entries.flatMap((entry) => this.decodeEntry(cycle, from, entry) ?? []);
     const merged: MergedEntry[] = [];
     for (const { entry, at, part } of decoded) {
-      // Once the pruner is done, `find` still takes old superseded ids from rows that were written during the reap round.
-      // Here an owner would then drop the ids that it has just sent to a peer, and the two would swap their states.
-      const before = this.pruner.isDone
-        ? this.toStoredRow(this.store.get('rows', at))
-        : this.find('rows', at);
+      const before = this.find('rows', at);
       const result = mergeInto(before, part, entry.singleAttempt, undefined, this.minter(cycle), NOT_A_HINT);
       if (result.kind === 'clone') {
         cycle.effects.push(log('alarm', 'identity_clone', { name: this.options.name }));
@@ -280,13 +269,14 @@ export class Replicas {
   }
 
   /** Stores a row in `rows` or `hints`, and notifies the observers. */
-  write({ now }: Cycle, table: Table, at: Locator, before: StoredRow, row: Row): void {
+  write({ now }: Cycle, table: Table, at: Locator, before: StoredRow, next: Row): void {
     if (table === 'rows') {
+      const row = this.pruner.withoutOldIds(at, next);
+      // An owner that restarted during a reap round keeps the old ids, and each read then repairs the others. If that woke
+      // a watch, its next read would do so again, without a pause.
+      if (row !== next && isRow(before) && sameRow(before, row)) return;
       // This wakes the watches of the key. Their replies leave after the commit (rule 34).
-      const stamp =
-        isRow(before) && this.prunesBackTo(before, at, row)
-          ? stampOf(before)
-          : this.changes.recordWrite(at, row);
+      const stamp = this.changes.recordWrite(at, row);
       this.store.put('rows', at, encodeRowBriefly(row, stamp));
       this.pruner.busy?.recordWrite(at, before, this.epoch);
       if (before === 'corrupt') this.rows?.replaced(at);
@@ -294,19 +284,8 @@ export class Replicas {
       if (row.suspectSince !== undefined) this.rows?.suspect(at, now);
     } else {
       assert(this.hints !== undefined, 'a ready node has a hint ledger');
-      this.hints.put(at, before, row);
+      this.hints.put(at, before, next);
     }
-  }
-
-  /**
-   * An owner that restarted during a reap round keeps superseded ids that the others prune on every access. Each read
-   * then repairs those others. If that woke a watch, its next read would do so again, without a pause.
-   */
-  private prunesBackTo(before: Row, at: Locator, row: Row): boolean {
-    const pruned = this.pruner.pruningFor(at, row)?.(stateOf(row));
-    return (
-      pruned !== undefined && stateFields(this.options.clusterKey, pruned, new Set()).digest === before.digest
-    );
   }
 
   /** Loads what is stored for a key, first pruning the row if the last reap round requires it. */
@@ -326,10 +305,8 @@ export class Replicas {
     const state = stateOf(row);
     const prunedState = prune(state);
     if (prunedState === state) return row;
-    const singleAttempt = idsOf(idsInMask(state, row.singleAttempt));
     const prunedRow = prunedState && {
-      ...row,
-      ...stateFields(this.options.clusterKey, prunedState, singleAttempt),
+      ...this.pruner.withState(row, state, prunedState),
       changedIn: this.epoch,
     };
     // In a read-only store the result cannot be stored, so the row is pruned again on each access.
