@@ -7,6 +7,7 @@ import {
   justBefore,
   type ScanLimits,
   type Locator,
+  LOG_BLOCK_BYTES,
   type Store,
   type Table,
 } from '../src/core/store/store.ts';
@@ -446,6 +447,18 @@ export function conforms(engine: Engine): void {
     for (const place of [2, 3, 3]) inTransaction(store, () => store.indexIntent(at(place), true));
     inTransaction(store, () => store.indexIntent(at(3), false));
     expect(store.indexedIntents()).toEqual([at(2).key]);
+  });
+
+  it('the blocks of the redo log follow commits and rollbacks, also that of the first block', () => {
+    const store = create();
+    store.begin();
+    store.writeLog(0, bytes('never committed'));
+    store.rollback();
+    expect(store.readLog()).toEqual([]);
+    const full = new Uint8Array(LOG_BLOCK_BYTES).fill(7);
+    inTransaction(store, () => [full, full, full].forEach((block, index) => store.writeLog(index, block)));
+    inTransaction(store, () => ['a', 'ab'].forEach((text) => store.writeLog(1, bytes(text))));
+    expect(store.readLog()).toEqual([full, bytes('ab'), full]);
   });
 
   it('a transaction without writes commits', () => {

@@ -1,4 +1,3 @@
-import { RECOUNT_AT_STOP } from '@circlet/storage/core/anti-entropy/trees.ts';
 import type { StorageEvent } from '@circlet/storage/core/effects.ts';
 import { RING_END } from '@circlet/storage/core/store/store.ts';
 import type { Scan, StoreUse } from '../world/disks/store-use.ts';
@@ -14,11 +13,10 @@ export function unboundedUseOf(
   event: StorageEvent,
   { gets, writes, scans, indexKeys }: StoreUse,
 ): string | undefined {
-  const most = event.kind === 'stop' ? RECOUNT_AT_STOP.rows : ENTRIES_PER_EVENT_MAX;
   const scanned = scans.reduce((sum, { entries }) => sum + entries.length, 0);
-  if (Math.max(gets, writes.length, scanned, indexKeys) > most)
+  if (Math.max(gets, writes.length, scanned, indexKeys) > ENTRIES_PER_EVENT_MAX)
     return `${nameOf(event)} scans ${scanned} entries and ${indexKeys} keys, gets ${gets} and writes ${writes.length}`;
-  const open = scans.find((scan) => scan.limits.entries > most && !isOfOnePosition(scan));
+  const open = scans.find((scan) => scan.limits.entries > ENTRIES_PER_EVENT_MAX && !isOfOnePosition(scan));
   return open && `${nameOf(event)} asks for up to ${open.limits.entries} ${open.table} in one scan`;
 }
 

@@ -16,8 +16,8 @@ import type { World } from '../world/world.ts';
 export function miscountOf(world: World, node: string): string | undefined {
   if (!world.isRunning(node)) return undefined;
   const components = world.node(node)['components'];
-  const { ring } = components;
-  const page = ring && components.usage?.page('', ring, node);
+  const { ring, summary } = components;
+  const page = ring && summary?.usage.page('', ring, node, summary.trees);
   if (ring === undefined || page?.isKnown !== true) return `${node} has not counted its keys`;
   const recount = new Map<string, { name: string; keys: number; bytes: number }>();
   for (const entry of world.store(node).scan('rows', undefined, 2 ** 31)) {

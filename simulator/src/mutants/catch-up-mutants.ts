@@ -6,7 +6,7 @@ const SCENARIOS = 'simulator/src/scenarios/recovery/catching-up.test.ts';
 const PRUNING = 'simulator/src/scenarios/reaping/while-pruning.test.ts';
 const LARGE = 'simulator/src/scenarios/large/healing.integration.test.ts';
 
-/** The trees hide these from the seeds, because they repair a small store at once. */
+/** The trees hide these from most seeds, because they repair a small store at once. */
 export const CATCH_UP_MUTANTS: readonly Mutant[] = [
   {
     name: 'quick-restarts-go-unnoticed',
@@ -24,12 +24,30 @@ export const CATCH_UP_MUTANTS: readonly Mutant[] = [
     name: 'skipped-nodes-are-not-told',
     breaks: 'rule 60: a node does not learn that a coordinator has sent it no copies',
     file: 'storage/src/core/routes.ts',
-    from: 'if (message.wasSkipped) node.antiEntropy.catchUp.onSkipped();',
+    from: 'message.wasSkipped || ',
     to: '',
     killedBy: {
       file: SCENARIOS,
       title:
         'a node gets the writes that a coordinator has stopped sending to it, although gossip calls it alive',
+    },
+  },
+  {
+    name: 'refusals-go-unreported',
+    breaks: 'rule 60: a node that is full between two ticks does not ask for the writes that it has refused',
+    file: CATCH_UP,
+    from: '  onSkipped(): void {\n    this.hasLostFrames = true;',
+    to: '  onSkipped(): void {',
+  },
+  {
+    name: 'old-ids-are-stored-again',
+    breaks: 'rule 8: a merge that pruning undoes is stored, and wakes the watches of the key',
+    file: 'storage/src/core/replica/replicas.ts',
+    from: 'if (row !== next && isRow(before) && sameRow(before, row)) return;',
+    to: '',
+    killedBy: {
+      file: 'simulator/src/scenarios/reaping/busy-keys.integration.test.ts',
+      title: 'a watch does not read a key over and over whose owner has restarted during a reap round',
     },
   },
   {

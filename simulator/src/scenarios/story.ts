@@ -22,6 +22,7 @@ import { positionOf, vnodeOf } from '@circlet/shared/ring/position.ts';
 import { type PreferenceList, PreferenceLists } from '@circlet/shared/ring/preference-list.ts';
 import type { Ring } from '@circlet/shared/ring/topology.ts';
 import { decodeRow, type Row, stateOf } from '@circlet/storage/core/store/row.ts';
+import { writeTrees } from '@circlet/storage/core/store/trees-record.ts';
 import { locate } from '@circlet/storage/core/hints/hint-ledger.ts';
 import type { Table } from '@circlet/storage/core/store/store.ts';
 import type { ClientCall } from '../world/call.ts';
@@ -223,6 +224,16 @@ export class Story {
   holds(node: string, key = this.key): readonly string[] {
     const states = [this.stateAt(node, 'rows', key), this.stateAt(node, 'hints', key)];
     return states.flatMap((state) => (state === undefined ? [] : valuesOf(state)));
+  }
+
+  /** Restarts a node as after a restore or a rollback, so that it builds its Merkle trees from its rows. */
+  restartWithoutTrees(node: string): void {
+    this.world.stop(node);
+    const store = this.world.store(node);
+    store.begin();
+    writeTrees(store, new Uint8Array(0));
+    store.commit();
+    this.world.start(node);
   }
 
   /** Makes the entry fail its checksum from now on. */

@@ -21,6 +21,14 @@ export interface Plan {
   readonly variables?: VariableWorkload;
   /** If set, clients contend for a lock in another cluster (`locks/run.ts`). */
   readonly locks?: LockWorkload;
+  /** If set, nodes are absent and catch up in another cluster, which compares no trees (`absences/run.ts`). */
+  readonly absences?: AbsenceWorkload;
+}
+
+export interface AbsenceWorkload {
+  readonly faults: readonly FaultStep[];
+  readonly busyMs: number;
+  readonly writesPerSecond: number;
 }
 
 export interface LockWorkload {

@@ -66,7 +66,9 @@ const WRITES_MIN = 20;
 export function runPlan(plan: Plan, options: RunOptions = {}): Outcome {
   const disks: SqliteDisk[] = [];
   try {
-    const workloads = (['buckets', 'variables', 'locks'] as const).filter((name) => plan[name] !== undefined);
+    const workloads = (['buckets', 'variables', 'locks', 'absences'] as const).filter(
+      (name) => plan[name] !== undefined,
+    );
     const first = new Run(plan, options, disks).outcome();
     return workloads.reduce((outcome, name) => withWorkload(outcome, name, plan, options), first);
   } finally {

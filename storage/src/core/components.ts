@@ -45,9 +45,10 @@ import { Repairer } from './scrub/repairer.ts';
 import { isSuspect } from './scrub/scrub.ts';
 import { Scrubber } from './scrub/scrubber.ts';
 import { type Store, valueBytes } from './store/store.ts';
+import { Summary } from './summary/summary.ts';
 import { Intents } from './transactions/intents.ts';
 import { RequestWindow } from './transfer/request-window.ts';
-import { isInternal, UNKNOWN_USAGE, Usage } from './usage/usage.ts';
+import { isInternal, UNKNOWN_USAGE, type Usage } from './usage/usage.ts';
 
 export interface NodeOptions
   extends ReplicasOptions,
@@ -116,8 +117,7 @@ export class Components {
   ring: Ring | undefined;
   hints: HintLedger | undefined;
   sweeper: Sweeper | undefined;
-  usage: Usage | undefined;
-  trees: Trees | undefined;
+  summary: Summary | undefined;
   /** Defined exactly while the topology names this node with this disk. */
   reconfiguration: Reconfiguration | undefined;
   private readonly cycle: Cycle;
@@ -189,6 +189,14 @@ export class Components {
     this.refillServer = new RefillServer({ name, store, pruner, runner });
   }
 
+  get trees(): Trees | undefined {
+    return this.summary?.trees;
+  }
+
+  get usage(): Usage | undefined {
+    return this.summary?.usage;
+  }
+
   get isMember(): boolean {
     return this.reconfiguration !== undefined;
   }
@@ -234,9 +242,12 @@ export class Components {
     this.ownsVnodes = ring.topology.owners.some((_, vnode) => ring.isOwner(vnode, name));
     if (this.hints === undefined) this.hints = new HintLedger(name, store, ring);
     else this.hints.adopt(ring);
-    const trees = this.antiEntropy.adopt(ring);
-    this.trees = trees;
-    const usage = (this.usage = Usage.adopt(this.usage, store, trees, ring, cycle.now.wallMs));
+    // Another generation of the cluster can have a different number of vnodes.
+    if (this.summary?.trees.vnodes === ring.vnodes) this.summary.adopt(ring, cycle.now.wallMs);
+    else this.summary = new Summary(store, ring, this.options.boot, cycle.now.wallMs);
+    const { summary } = this;
+    const { trees, usage } = summary;
+    this.antiEntropy.adopt(ring, trees);
     this.repairer.adopt(ring);
     this.scrubber.adopt(ring, trees, usage, (at, row) => {
       this.sweeper?.onRow(at, row);
@@ -246,7 +257,7 @@ export class Components {
     this.reaper.adopt(ring, origin === 'new' ? trees : undefined, cycle.now.monoMs);
     this.pruner.adopt(ring, isMember);
     const sweeper = (this.sweeper = new Sweeper(this, ring, this.sweeper));
-    this.replicas.adopt(ring, this.hints, this.rowObserver(trees, usage, sweeper));
+    this.replicas.adopt(ring, this.hints, this.rowObserver(summary, sweeper));
     this.handoff.adopt(this.hints);
     this.hintDiscard.adopt(this.hints);
     this.proposer.adopt(cycle, ring);
@@ -281,13 +292,12 @@ export class Components {
   }
 
   /** Keeps all that is derived from the rows in step with every row write. */
-  private rowObserver(trees: Trees, usage: Usage, sweeper: Sweeper): RowObserver {
+  private rowObserver(summary: Summary, sweeper: Sweeper): RowObserver {
     const { cycle, repairer, intents } = this;
     return {
       changed: (at, before, after) => {
         this.backupBarrier.onRowChanged(at, before);
-        trees.changed(at, before, after);
-        usage.changed(at, before, after);
+        summary.changed(at, before, after);
         intents.onRow(at, after);
         if (after === undefined) return;
         sweeper.onRow(at, after);
@@ -295,13 +305,13 @@ export class Components {
       },
       replaced: (at) => {
         this.backupBarrier.onRowChanged(at, 'corrupt');
-        trees.replaced(at);
-        usage.replaced(at, cycle);
+        summary.replaced(at, cycle.now.monoMs);
         repairer.onReplaced(at.prefix);
         intents.check(at);
       },
       requested: (at) => this.antiEntropy.catchUp.onWrite(at),
       shed: (key) => this.antiEntropy.catchUp.onShed(key),
+      refused: () => this.antiEntropy.catchUp.onSkipped(),
       delivered: (merged) => this.antiEntropy.sendBack(merged),
       suspect: (at, { monoMs }) => repairer.onCorruptRow(at.prefix, monoMs),
     };
@@ -343,9 +353,11 @@ export class Components {
 
   /** Returns a page of the counts by bucket. A node that may lack acknowledged writes has none to give. */
   usagePage(after: string): UsagePage {
-    const { ring, name, readiness, replicas } = this;
+    const { ring, name, readiness, replicas, summary } = this;
     const isAuthoritative = readiness.ready && this.isMember && !replicas.isRefilling;
-    return (isAuthoritative && ring && this.usage?.page(after, ring, name)) || UNKNOWN_USAGE;
+    return (
+      (isAuthoritative && ring && summary?.usage.page(after, ring, name, summary.trees)) || UNKNOWN_USAGE
+    );
   }
 
   /** The progress of this node's part in a move or refill. A vnode to verify counts like one to fetch. */

@@ -107,8 +107,7 @@ export class StorageNode implements Machine<StorageEvent, StorageEffect>, Cycle 
         break;
       case 'stop':
         diskMarks.flush(this);
-        antiEntropy.save();
-        this.components.usage?.save();
+        if (!this.components.store.readOnly) this.components.summary?.saveIfDue();
         break;
     }
     this.components.changes.flush(this);
@@ -284,6 +283,7 @@ export class StorageNode implements Machine<StorageEvent, StorageEffect>, Cycle 
       this.components.intents.sweep();
     }
     this.components.usage?.tick(this);
+    if (this.components.store.hasRoomFor('copies')) this.components.summary?.saveIfDue();
     this.components.majorityLoss.tick(this);
     this.components.changes.tick(this);
     if (!splitBrain.isConflicted) this.tickTopology();

@@ -29,6 +29,9 @@ export interface LiveFiles {
   readonly firstWal: number;
 }
 
+/** The keys that this process has looked up, which belongs with its count of pages read. A scan looks up its first key. */
+export const lookups = { count: 0 };
+
 /**
  * All that Circlet uses of the library: one column family of binary keys and values, and one transaction at a time,
  * which the first write opens. It takes no snapshots. Its errors are those of `errors.ts`.
@@ -70,21 +73,28 @@ export class Database {
   }
 
   get(key: Buffer): Borrowed | undefined {
+    lookups.count++;
     return translated(() => borrowed(this.reader.getBinaryFastSync(key)));
   }
 
   getMany(keys: Buffer[]): readonly (Buffer | undefined)[] {
+    lookups.count += keys.length;
     return translated(() => this.reader.getManyBinarySync(keys));
   }
 
   /** Reads committed values in Node's thread pool, which leaves their blocks in the cache. */
   async load(keys: Buffer[]): Promise<readonly (Buffer | undefined)[]> {
-    return await this.database.getManyBinary(keys);
+    lookups.count += keys.length;
+    const values = await this.database.getManyBinary(keys);
+    // The pages arrive at some time between the two.
+    lookups.count += keys.length;
+    return values;
   }
 
   /** Visits the entries in order until `visit` returns false. Returns whether it reached the end of the range. */
   scan({ from, end, reverse = false }: KeyRange, visit: (key: Buffer, value: Buffer) => boolean): boolean {
     if (from.compare(end) >= 0) return true;
+    lookups.count++;
     const range = reverse
       ? { start: end, end: from, reverse, exclusiveStart: false, inclusiveEnd: false }
       : { start: from, end };

@@ -10,12 +10,13 @@ import type { KeyRange } from './database.ts';
  *                         tag, prefix, 1, key, number      each further piece
  *     names               tag, key                         the key index; the value is the prefix
  *     intents             tag, key
+ *     log                 tag, index                       a block of the redo log, which 0.6.0 ignores
  *     commits             tag, number                      `commit-record.ts`
  *
  * Prefixes and the numbers of commits are big-endian doubles, which sort like the numbers. The commits come last, where
  * no older file overlaps them, so their first compaction drops the deleted ones.
  */
-export const TAGS = { rows: 1, hints: 2, names: 3, intents: 4, meta: 5, commits: 6 } as const;
+export const TAGS = { log: 0, rows: 1, hints: 2, names: 3, intents: 4, meta: 5, commits: 6 } as const;
 
 export type PiecedTable = Table | 'meta';
 

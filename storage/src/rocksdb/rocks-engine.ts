@@ -13,7 +13,8 @@ import { pagesRead } from '../engines/durable/slow-reads.ts';
 import type { Engine, OpenEngine } from '../engines/engine.ts';
 import { StoreMissing } from '../engines/errors.ts';
 import type { HostSlices } from '../engines/host-slices.ts';
-import { resizeCache } from './database.ts';
+import { lookups, resizeCache } from './database.ts';
+import { DiskReads } from './disk-reads.ts';
 import { DiskFull, isCorruption, isFatal } from './errors.ts';
 import { Purger } from './purger.ts';
 import { RocksStore } from './rocks-store.ts';
@@ -60,8 +61,9 @@ class RocksEngine implements Engine {
     this.guard = new DiskGuard({ dataDir, store, reserve, files, prepareCopy, log });
     const isStalled = () => this.isStalled();
     this.prefetch = refusingWrites(isStalled, new RowPrefetch(new RocksRowLoader(store), store.slowReads));
+    const reads = new DiskReads();
     this.disk = {
-      reads: pagesRead,
+      reads: () => reads.count(pagesRead(), lookups.count),
       isStalled,
       get checkpointWrites() {
         return process.resourceUsage().fsWrite / BLOCKS_PER_WRITE;
@@ -77,7 +79,7 @@ class RocksEngine implements Engine {
   }
 
   get isWriting(): boolean {
-    return this.store.database.isWriting;
+    return this.store.commits.isWriting;
   }
 
   get isStoreMissing(): boolean {

@@ -248,6 +248,16 @@ export class RocksStore implements Store {
     this.commits.onMetaWrite(name, value);
   }
 
+  writeLog(index: number, block: Uint8Array): void {
+    this.commits.logBlocks.set(index, block);
+  }
+
+  readLog(): readonly Uint8Array[] {
+    const blocks: Uint8Array[] = [];
+    this.database.scan(rangeOf('log'), (_, block) => blocks.push(new Uint8Array(block)) > 0);
+    return blocks;
+  }
+
   markRecovered(): void {}
 
   /** A transaction opens at the first write. */

@@ -6,6 +6,7 @@ import { asFailedSync, asStoreError, isDiskFull } from './errors.ts';
 import type { FileSize } from './file-size.ts';
 import { MetaMirror, mirrorPathOf } from '../engines/durable/meta-mirror.ts';
 import { walPathOf, WalWatermark } from './integrity/wal-watermark.ts';
+import { LogTable } from './log-table.ts';
 import { MetaTable } from './meta-table.ts';
 import { pragma } from './store-format.ts';
 import { WalSync } from './wal-sync.ts';
@@ -34,6 +35,7 @@ export class CommitPath {
   private readonly file: string | undefined;
   private readonly committed: () => void;
   private readonly meta: MetaTable;
+  private readonly log: LogTable;
   private readonly statementBegin: StatementSync;
   private readonly statementCommit: StatementSync;
   private readonly statementRollback: StatementSync;
@@ -76,6 +78,7 @@ export class CommitPath {
     this.mirror = file === undefined ? undefined : new MetaMirror(mirrorPathOf(file));
     this.meta = new MetaTable(database);
     this.meta.verify();
+    this.log = new LogTable(database);
     this.statementBegin = database.prepare('BEGIN IMMEDIATE');
     this.statementCommit = database.prepare('COMMIT');
     this.statementRollback = database.prepare('ROLLBACK');
@@ -140,6 +143,15 @@ export class CommitPath {
     if (MIRRORED_RECORDS.includes(name)) this.mirror?.put(name, value);
   }
 
+  writeLog(index: number, block: Uint8Array): void {
+    this.begin();
+    this.log.pending.set(index, block);
+  }
+
+  readLog(): readonly (Uint8Array | 'corrupt')[] {
+    return this.log.read();
+  }
+
   /** Call it before writing or deleting the row or hint at `prefix`. */
   beforeWrite(prefix: number): void {
     this.begin();
@@ -195,6 +207,7 @@ export class CommitPath {
   /** Returns whether the commit is known to have added frames to the WAL. */
   private commitToWal(): boolean {
     try {
+      this.log.flush();
       this.watermark?.beforeCommit();
       this.statementCommit.run();
       this.inTransaction = false;
@@ -252,6 +265,7 @@ export class CommitPath {
   rollback(): void {
     if (!this.inTransaction) return;
     this.mirror?.undo();
+    this.log.rolledBack();
     if (this.database.isTransaction) this.statementRollback.run();
     this.inTransaction = false;
   }

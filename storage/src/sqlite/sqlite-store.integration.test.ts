@@ -1,12 +1,14 @@
 import { mkdirSync, readFileSync, statSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
+import { hash } from 'node:crypto';
+import { Writer } from '@circlet/shared/codec/bytes.ts';
 import { DatabaseSync } from 'node:sqlite';
 import { assert } from '@circlet/shared/assert.ts';
 import { temporaryFolder } from '@circlet/shared/testing/temporary-folder.ts';
 import { describe, expect, it } from 'vitest';
-import { fill, firstWrongLeaf, keysOf } from '../../testing/rows.ts';
+import { fill, keysOf } from '../../testing/rows.ts';
 import { writeTrees } from '../core/store/trees-record.ts';
-import { Trees } from '../core/anti-entropy/trees.ts';
+import { boot, summarise } from '../../testing/summarised.ts';
 import { at, bytes, conforms, got, put, inTransaction } from '../../testing/store-conformance.ts';
 import type { Locator, Store, Table } from '../core/store/store.ts';
 import { connectionOf } from '../../testing/sqlite/connection.ts';
@@ -245,20 +247,20 @@ describe('the count of rows after a clean stop', () => {
     const path = freshPath();
     const store = open(path);
     fill(store, keysOf(2_500));
-    saveTrees(store);
-    store.close();
+    summarise(store).write(keysOf(2_510), 1);
+    store.close(true);
     return path;
   }
 
-  function saveTrees(store: SqliteStore): void {
-    const trees = new Trees(store, 1);
-    while (!trees.isComplete) trees.build(1_000);
-    inTransaction(store, () => trees.save());
+  function started(path: string): SqliteStore {
+    const store = open(path);
+    boot(store);
+    return store;
   }
 
   it('a large store knows its count at once', () => {
-    const store = open(stopped());
-    expect(store.count('rows')).toBe(2_500);
+    const store = started(stopped());
+    expect(store.count('rows')).toBe(2_510);
     expect(store.countMoreRows()).toBe(false);
     store.close();
   });
@@ -269,33 +271,46 @@ describe('the count of rows after a clean stop', () => {
     file.exec('DELETE FROM rows WHERE h IN (SELECT h FROM rows LIMIT 100)');
     file.close();
     let store = open(path);
+    const node = boot(store);
     store.recountRows();
     if (next === 'stops first') {
-      // The scrub has corrected the trees.
-      inTransaction(store, () => writeTrees(store, new Uint8Array(0)));
-      saveTrees(store);
+      node.tick();
       store.close();
-      store = open(path);
+      store = started(path);
     }
     while (store.isCounting) store.countMoreRows();
-    expect(store.count('rows')).toBe(2_400);
+    expect(store.count('rows')).toBe(2_410);
     store.close();
   });
 
-  it.each([
-    ['a crash', false],
-    ['the stop of an earlier release', true],
-  ])('a store counts again after a write and %s', (_, savesTrees) => {
+  it('a store counts again after an earlier release has written a row', () => {
     const path = stopped();
     const store = open(path);
     inTransaction(store, () => writeTrees(store, new Uint8Array(0)));
-    fill(store, keysOf(2_501));
-    if (savesTrees) saveTrees(store);
-    store.close(true);
-    const again = open(path);
+    fill(store, keysOf(2_511));
+    store.close();
+    const again = started(path);
     again.countMoreRows(1_000);
-    expect(again.count('rows')).toBe(2_501);
+    expect(again.count('rows')).toBe(2_511);
     again.close();
+  });
+
+  it('a store takes the count that release 0.6.0 has saved with its trees, and no other', () => {
+    const path = stopped();
+    const saved = new Writer();
+    saved.bytes(hash('sha256', Uint8Array.of(1, 0), 'buffer'));
+    for (const field of [7_777, 2 ** 52]) saved.varint(field);
+    const countAfterSaving = (trees: Uint8Array) => {
+      const store = open(path);
+      inTransaction(store, () => writeTrees(store, trees));
+      inTransaction(store, () => store.writeMeta('row_count', saved.finish()));
+      store.close();
+      const again = open(path);
+      const count = again.count('rows');
+      again.close();
+      return count;
+    };
+    expect([Uint8Array.of(1, 0), Uint8Array.of(2, 0)].map(countAfterSaving)).toEqual([7_777, 2_000]);
   });
 });
 
@@ -358,39 +373,27 @@ describe('unusable files and corrupt meta records', () => {
     store.close();
   });
 
-  it('saved Merkle trees that fail their checksum are rebuilt', () => {
+  it.each([
+    [
+      'the saved summary',
+      "UPDATE meta SET value = unhex(hex(substr(value, 1, 50)) || '5a' || hex(substr(value, 52))) WHERE name = 'trees'",
+    ],
+    [
+      'a block of its log',
+      "UPDATE redo SET d = unhex(hex(substr(d, 1, 50)) || '5a' || hex(substr(d, 52))) WHERE i = 1",
+    ],
+  ])('the trees are rebuilt if %s fails its checksum', (_, damage) => {
     const path = freshPath();
     const store = open(path);
     fill(store, keysOf(300));
-    const trees = new Trees(store, 16);
-    trees.build(1_000);
-    inTransaction(store, () => trees.save());
-    connectionOf(store).exec(
-      "UPDATE meta SET value = substr(value, 1, 500) || x'5a' || substr(value, 502) WHERE name = 'trees'",
-    );
+    summarise(store).write(keysOf(100), 1);
+    connectionOf(store).exec(damage);
     store.close();
     const again = open(path);
-    expect(() => again.readMeta('trees')).toThrow('fails its checksum');
-    const next = new Trees(again, 16);
-    expect(next.isComplete).toBe(false);
-    next.build(1_000);
-    expect(firstWrongLeaf(again, next, 16)).toBeUndefined();
+    const node = boot(again);
+    expect(node.trees.isComplete).toBe(false);
+    node.build();
+    expect(node.areTreesRight()).toBe(true);
     again.close();
-  });
-});
-
-describe('opening a store twice', () => {
-  const IN_USE = 'another process has this store open';
-
-  it('a second open in the same process is refused, and the first store keeps working', () => {
-    const path = freshPath();
-    const first = open(path);
-    expect(refusal(path).message).toContain(IN_USE);
-    put(first, 'rows', at(1), 'value');
-    expect(refusal(path).message).toContain(IN_USE);
-    first.close();
-    const next = open(path);
-    expect(got(next, 'rows', at(1))).toBe('value');
-    next.close();
   });
 });

@@ -10,6 +10,7 @@ import {
   type Lookup,
   type ScanResult,
   RING_END,
+  type RowCount,
   type SpaceUse,
   type Store,
   type Table,
@@ -26,7 +27,7 @@ import { WalWatermark } from './integrity/wal-watermark.ts';
 import { dropJournal, rowsInJournal } from './format-6.ts';
 import { IntentTable } from './intent-table.ts';
 import { KeyIndex, type RunSizes } from './key-index.ts';
-import { loadCount, saveCount } from './saved-count.ts';
+import { loadCount } from './saved-count.ts';
 import { SQLITE_FILES } from './store-file.ts';
 import { formatOf, FORMATS, isNewStore, markFormat, markStore } from './store-format.ts';
 
@@ -141,15 +142,17 @@ export class SqliteStore implements Store {
   private countOnOpen(): void {
     this.countMoreRows(COUNTED_ON_OPEN);
     const saved = this.countedTo === RING_END ? undefined : loadCount(this);
-    if (saved === undefined) return;
-    this.counts.rows = saved.rows;
-    this.countedTo = saved.to;
-    this.begin();
+    if (saved !== undefined) this.resumeCount(saved);
   }
 
-  private commitCount(): void {
-    saveCount(this, { rows: this.counts.rows, to: this.countedTo });
-    this.commit();
+  get rowCount(): RowCount | undefined {
+    return this.isCountWrong ? undefined : { rows: this.counts.rows, to: this.countedTo };
+  }
+
+  resumeCount({ rows, to }: RowCount): void {
+    if (to <= this.countedTo) return;
+    this.countsAtBegin.rows = this.counts.rows = rows;
+    this.countedTo = to;
   }
 
   /** Migrates a store of format 6. After a crash, it copies the same rows again. */
@@ -314,6 +317,15 @@ export class SqliteStore implements Store {
 
   writeMeta(name: string, value: Uint8Array): void {
     this.commits.writeMeta(name, value);
+    this.bytesWritten += 2 * value.length;
+  }
+
+  writeLog(index: number, block: Uint8Array): void {
+    this.commits.writeLog(index, block);
+  }
+
+  readLog(): readonly (Uint8Array | 'corrupt')[] {
+    return this.commits.readLog();
   }
 
   /** Whether the current commit group has written anything. */
@@ -351,8 +363,6 @@ export class SqliteStore implements Store {
   close(isAsItIs = false): void {
     if (this.isWriting) this.rollback();
     try {
-      const isCountKept = this.counts.rows > COUNTED_ON_OPEN && !this.isCountWrong;
-      if (!isAsItIs && isCountKept) this.unlessFull(() => this.commitCount());
       if (!isAsItIs && this.bytes() <= BYTES_FINISHED_ON_CLOSE) this.unlessFull(() => this.finishNames());
     } finally {
       this.commits.close();
@@ -475,8 +485,8 @@ export class SqliteStore implements Store {
   canWrite(bytes: number): boolean {
     this.begin();
     try {
-      this.writeMeta('room', new Uint8Array(bytes));
-      this.writeMeta('room', NO_KEY);
+      this.commits.writeMeta('room', new Uint8Array(bytes));
+      this.commits.writeMeta('room', NO_KEY);
       this.commit();
       return true;
     } catch (error) {

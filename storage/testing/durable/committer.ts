@@ -44,6 +44,14 @@ export function storedWrites(store: Store, count: number): ReadonlySet<number> {
   return stored;
 }
 
+/** Throws unless the redo log has the block of the last stored write. */
+export function checkLog(store: Store, stored: ReadonlySet<number>): void {
+  const [block] = store.readLog();
+  const expected = valueOf(Math.max(...stored)).subarray(0, 100);
+  if (!(block instanceof Uint8Array) || Buffer.compare(block, expected) !== 0)
+    throw new Error('the redo log and the rows are of different commits');
+}
+
 export function ackedIn(output: string): readonly number[] {
   return [...output.matchAll(/acked (\d+)\n/g)].map((match) => Number(match[1]));
 }
@@ -91,6 +99,7 @@ if (import.meta.main) {
     for (let i = Number(first); i < Number(first) + Number(count); i++) {
       store.begin();
       store.put('rows', locatorOf(i), valueOf(i));
+      store.writeLog(0, valueOf(i).subarray(0, 100));
       await commit(store, sync);
       writeSync(1, `acked ${i}\n`);
       await afterWrite(i);

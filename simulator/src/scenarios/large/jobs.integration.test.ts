@@ -33,19 +33,20 @@ function runUntil({ world }: LargeStory, holds: () => boolean, maxMs: number): v
 
 const storedKeys = (count: number) => Array.from({ length: count }, (_, n) => keyNamed(`k${n}`));
 
-it('a clean start begins no pass over the store', () => {
+it.each(['stop', 'crash'] as const)('a start after a %s begins no pass over the store', (exit) => {
   const story = new LargeStory();
-  story.world.stop('n1');
+  besideRequests(story, () => story.world.run(1_000));
+  story.world[exit]('n1');
   story.world.start('n1');
   story.world.run(1_000);
-  expect(story.take().scanned).toBeLessThan(20);
+  expect(story.take().scannedBy['n1'] ?? 0).toBeLessThan(20);
+  expect(story.world.node('n1').stats.liveKeys).toBeDefined();
   expect(besideRequests(story, () => story.world.run(2_000)).scanned).toBeLessThan(1_000);
 });
 
 it('a tree build stalls no request', () => {
   const story = new LargeStory();
-  story.written(story.put('p', 'outdates the saved trees', { w: 3 }));
-  story.world.restart('n1');
+  story.restartWithoutTrees('n1');
   expect(besideRequests(story, () => story.world.run(4_000)).scanned).toBeGreaterThan(10_000);
 });
 

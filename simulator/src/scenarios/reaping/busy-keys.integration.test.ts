@@ -108,9 +108,7 @@ it('a tombstone that one owner has not pruned does not return beside the write t
   expect(siblings).toEqual([1, 1, 1]);
 });
 
-const isRepair = ({ kind }: { kind: string }) => /^(?:tree|rows)/.test(kind);
-
-/** Returns a story in which B keeps superseded ids that the other owners prune on every access. */
+/** Returns a story in which B keeps superseded ids that the other owners prune with every write. */
 function restartedDuringRound() {
   const { story, world, writer, write, rounds } = busyCluster((n) => ({
     idempotencyKey: 'writer',
@@ -138,29 +136,23 @@ function restartedDuringRound() {
 }
 
 // @rule 8
-it('anti-entropy takes no superseded ids from a busy row, so that owners cannot swap their states over and over', () => {
+it('owners that disagree on the ids of a busy row do not swap their states over and over, and agree in the end', () => {
   const { story, world } = restartedDuringRound();
-  const idsAt = (owner: string) => story.stateAt(owner)?.supersededIds.length;
-  // A get makes A and C prune. Only A gets the ids back, and then only C talks to it.
-  const cut = [
-    world.tap({ from: story.C, where: isRepair }, 'drop'),
-    world.tap({ to: story.C, where: isRepair }, 'drop'),
-  ];
+  const stamps = () => story.owners.map((owner) => story.row(owner)?.hintedAtMs);
+  story.written(story.put('p', 'prunes two owners', { w: 3 }));
   world.run(10_000);
-  world.tap({ kind: 'merge' }, 'drop');
+  expect(story.ownersAgree()).toBe(false);
+  const before = stamps();
   story.response(story.get('p', { r: 3 }));
   world.run(20_000);
-  const all = idsAt(story.B);
-  expect(story.owners.filter((owner) => idsAt(owner) === all)).toEqual([story.A, story.B]);
-  world.tap({ from: story.B, where: isRepair }, 'drop');
-  for (const tap of cut) tap.stop();
-  expect(world.until(() => idsAt(story.A) !== all, 20_000)).toBeUndefined();
-  expect(idsAt(story.C)).toBe(all);
+  expect(stamps()).toEqual(before);
+  expect(world.until(() => story.ownersAgree(), 90_000)).toBeDefined();
 });
 
 // @rule 8
 it('a watch does not read a key over and over whose owner has restarted during a reap round', () => {
   const { story, world } = restartedDuringRound();
+  story.written(story.put('p', 'prunes two owners', { w: 3 }));
   world.run(10_000);
   const reads = world.tap({ kind: 'read' }, 'watch');
   new Watcher(story, { key: story.key, isPrefix: false }).connect('p');

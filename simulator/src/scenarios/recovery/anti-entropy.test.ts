@@ -142,7 +142,7 @@ describe('the scrub (invariant 14)', () => {
 });
 
 describe('Merkle trees', () => {
-  it('Merkle trees are reused after a clean stop, and rebuilt after a crash', () => {
+  it('Merkle trees are reused after a clean stop, and after a crash', () => {
     const story = new Story({ seed: 6, storage: 3, repair });
     const { world, A } = story;
     story.written(story.put('p', 'V', { w: 3 }));
@@ -157,6 +157,7 @@ describe('Merkle trees', () => {
     world.crash(A);
     world.start(A);
     world.run(10_000);
-    expect(built()).toBe(before + 1);
+    expect(built()).toBe(before);
+    expect(world.rootOf(A, 0)).toBeDefined();
   });
 });

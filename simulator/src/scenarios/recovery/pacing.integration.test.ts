@@ -178,13 +178,12 @@ it('a refill makes its sources finish their pruning at full pace, because it mus
 });
 
 describe('the pace of a tree build', () => {
-  it('after a crash, a node builds its trees without pauses, also beside clients', () => {
+  it('a node that has lost its trees builds them without pauses, also beside clients', () => {
     const story = filled();
     const { world, A } = story;
     const buildMs = (clients: 'busy' | 'idle') => {
       const builds = world.logCount('trees_built');
-      world.crash(A);
-      world.start(A);
+      story.restartWithoutTrees(A);
       return runUntil(story, clients, () => world.logCount('trees_built') > builds);
     };
     const idleMs = buildMs('idle');

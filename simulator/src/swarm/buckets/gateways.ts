@@ -39,7 +39,7 @@ interface Gateway {
 /** The production HTTP layer in front of each simulated coordinator, on that coordinator's own clocks. */
 export class Gateways {
   readonly world: World;
-  private readonly story: Story;
+  readonly story: Story;
   private readonly gateways = new Map<string, Gateway>();
   /** Whether resolved promises have continuations that must run before virtual time advances. */
   private hasContinuations = false;

@@ -10,7 +10,7 @@ export interface ThreadLink {
 }
 
 /** Names a part of a plan that has asynchronous clients. */
-export type HttpWorkload = 'buckets' | 'variables' | 'locks';
+export type HttpWorkload = 'buckets' | 'variables' | 'locks' | 'absences';
 
 let thread: (ThreadLink & { readonly worker: Worker }) | undefined;
 

@@ -1,4 +1,5 @@
 import { workerData } from 'node:worker_threads';
+import { runAbsences } from '../absences/run.ts';
 import { runLocks } from '../locks/run.ts';
 import type { Plan } from '../plan.ts';
 import { runVariables } from '../variables/run.ts';
@@ -12,7 +13,7 @@ interface Job {
   readonly plan: Plan;
 }
 
-const RUNS = { buckets: runBuckets, variables: runVariables, locks: runLocks };
+const RUNS = { buckets: runBuckets, variables: runVariables, locks: runLocks, absences: runAbsences };
 
 async function serve({ workload, plan }: Job): Promise<void> {
   port.postMessage(await RUNS[workload](plan), []);

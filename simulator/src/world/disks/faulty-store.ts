@@ -208,6 +208,14 @@ export class FaultyStore implements Store {
     this.engine.writeMeta(name, value);
   }
 
+  writeLog(index: number, block: Uint8Array): void {
+    this.engine.writeLog(index, block);
+  }
+
+  readLog(): readonly (Uint8Array | 'corrupt')[] {
+    return this.engine.readLog();
+  }
+
   get mayHaveLostCommits(): boolean {
     return this.engine.mayHaveLostCommits;
   }

@@ -6,7 +6,6 @@ import { cases, runs } from '@circlet/shared/testing/cases.ts';
 import * as fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import { locate } from '../hints/hint-ledger.ts';
-import { AntiEntropy } from './anti-entropy.ts';
 import { copyOf, put, Replica, seen } from '../../../testing/one-key.ts';
 import { damage, type Net, type Pod, readyNet, ring, storeWith } from '../../../testing/pods.ts';
 import { lead, read } from '../../../testing/requests.ts';
@@ -305,26 +304,6 @@ describe('the repair budget', () => {
       .reduce((sum, { message }) => sum + sizeOf(message), 0);
     expect(bytes).toBeGreaterThan(80_000);
     expect(bytes).toBeLessThan(120_000);
-  });
-});
-
-describe('a change of cluster generation', () => {
-  it('the trees are kept across epochs and rebuilt when the number of vnodes changes', () => {
-    const store = storeWith('a', ABC);
-    fill(store, KEYS);
-    const options = { name: 'a', store, repair: REPAIR };
-    const antiEntropy = new AntiEntropy(
-      options,
-      undefined as never,
-      undefined as never,
-      undefined as never,
-      undefined as never,
-      () => 0,
-    );
-    const before = antiEntropy.adopt(ring(ABC));
-    expect(antiEntropy.adopt(ring({ ...ABC, epoch: ABC.epoch + 1 }))).toBe(before);
-    const owners = Array.from({ length: 4 }, () => ABC.owners[0] ?? []);
-    expect(antiEntropy.adopt(ring({ ...ABC, owners }))).not.toBe(before);
   });
 });
 

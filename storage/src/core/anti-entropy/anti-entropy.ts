@@ -15,7 +15,7 @@ import { CatchUp } from './catch-up.ts';
 import { byOtherOwner } from './other-owners.ts';
 import { PushCredits, windowAmong } from './push-credits.ts';
 import { RoundPauses } from './round-pauses.ts';
-import { Trees } from './trees.ts';
+import type { Trees } from './trees.ts';
 import { type TreeMessage, MerkleExchange } from './merkle-exchange.ts';
 
 export type AntiEntropyMessage =
@@ -120,12 +120,8 @@ export class AntiEntropy {
     this.firstRoundFraction = random();
   }
 
-  /** Switches to a new topology. Returns the trees, which every row write must update. */
-  adopt(ring: Ring): Trees {
+  adopt(ring: Ring, trees: Trees): void {
     const { name, store } = this.options;
-    // Another generation of the cluster can have a different number of vnodes.
-    const before = this.state?.ring.vnodes === ring.vnodes ? this.state : undefined;
-    const trees = before?.trees ?? new Trees(store, ring.vnodes);
     const exchange = new MerkleExchange(
       name,
       store,
@@ -144,7 +140,6 @@ export class AntiEntropy {
       droppedFrom: new Set(),
     };
     if (this.options.repair !== undefined) this.catchUp.adopt(ring);
-    return trees;
   }
 
   get buildProgress(): number | undefined {
@@ -154,11 +149,6 @@ export class AntiEntropy {
   /** Whether the trees cover every row. */
   get areTreesBuilt(): boolean {
     return this.state?.trees.isComplete === true;
-  }
-
-  /** Saves the trees. Call it in the last commit before a clean stop. */
-  save(): void {
-    if (!this.options.store.readOnly) this.state?.trees.save();
   }
 
   /** Records that this node has changed its connection to the bus, which loses the rows in flight. */

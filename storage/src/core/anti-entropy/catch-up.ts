@@ -153,7 +153,7 @@ export class CatchUp {
     for (const name of this.absences.keys()) this.onDropped(name);
   }
 
-  /** Records that a coordinator has stopped sending to this node for a while. That happens sooner than gossip suspects it. */
+  /** Records that this node has missed writes which gossip and the next tick may overlook, in a short pause or for lack of room. */
   onSkipped(): void {
     this.hasLostFrames = true;
   }

@@ -1,7 +1,5 @@
-import { Writer } from '@circlet/shared/codec/bytes.ts';
 import { isEmptyHash, xor } from '@circlet/shared/merkle/hash.ts';
 import { wholeVnode } from '@circlet/shared/merkle/range.ts';
-import { LEAVES } from '@circlet/shared/merkle/tree.ts';
 import { Prng } from '@circlet/shared/prng.ts';
 import { vnodeOf, positionOf } from '@circlet/shared/ring/position.ts';
 import { runs } from '@circlet/shared/testing/cases.ts';
@@ -52,12 +50,6 @@ class Rows {
     const found = this.store.get('rows', at);
     return found.kind === 'found' ? decodeRow(found.value) : undefined;
   }
-}
-
-function varintOf(value: number): Uint8Array {
-  const writer = new Writer();
-  writer.varint(value);
-  return writer.finish();
 }
 
 const write = fc.record({
@@ -133,8 +125,8 @@ describe('Merkle trees', () => {
     rows.trees.replaced(at);
     store.commit();
     expect(rows.trees.isBuilt(vnodeOf(positionOf(at.key), VNODES))).toBe(false);
-    rows.trees.save();
-    expect(firstWrongLeaf(store, new Trees(store, VNODES), VNODES)).toBeUndefined();
+    rows.trees.recountStale({ rows: 100, bytes: 1e6 });
+    expect(firstWrongLeaf(store, rows.trees, VNODES)).toBeUndefined();
   });
 
   it('a leaf is right after a recount that writes, further corrupt rows and the build interleave with', () => {
@@ -187,86 +179,5 @@ describe('Merkle trees', () => {
         expect(differs()).toBe(last.get(one.at) !== one.n);
       }),
     );
-  });
-});
-
-describe('saved trees', () => {
-  function saved(): Rows {
-    const rows = new Rows();
-    fill(rows.store, KEYS);
-    rows.build();
-    rows.store.begin();
-    rows.trees.save();
-    rows.store.commit();
-    return rows;
-  }
-
-  it('saved trees are complete immediately after a restart', () => {
-    const next = new Rows(saved().store);
-    expect(next.trees.isComplete).toBe(true);
-    expect(firstWrongLeaf(next.store, next.trees, VNODES)).toBeUndefined();
-  });
-
-  it('the first committed row write invalidates saved trees, and a rollback does not', () => {
-    const next = new Rows(saved().store);
-    next.store.begin();
-    next.trees.changed(locate(KEYS[0] as Uint8Array), undefined, undefined);
-    next.store.rollback();
-    expect(new Trees(next.store, VNODES).isComplete).toBe(true);
-    const again = new Rows(next.store);
-    again.write(1, 4);
-    const crashed = new Rows(next.store);
-    expect(crashed.trees.isComplete).toBe(false);
-    crashed.build();
-    expect(firstWrongLeaf(crashed.store, crashed.trees, VNODES)).toBeUndefined();
-  });
-
-  it('incomplete trees are not saved', () => {
-    const rows = new Rows();
-    fill(rows.store, KEYS);
-    rows.trees.build(10);
-    rows.store.begin();
-    rows.trees.save();
-    rows.store.commit();
-    expect(new Trees(rows.store, VNODES).isComplete).toBe(false);
-  });
-
-  it('saved trees for another number of vnodes are ignored', () => {
-    expect(new Trees(saved().store, 2 * VNODES).isComplete).toBe(false);
-  });
-
-  const leaf = (at: number) => Uint8Array.of(...varintOf(at), ...new Uint8Array(16).fill(7));
-  it.each([
-    ['are garbage', Uint8Array.of(1)],
-    ['end too early', Uint8Array.of(VNODES, 2, ...leaf(0))],
-    ['have trailing bytes', Uint8Array.of(VNODES, 1, ...leaf(0), 0)],
-    ['have a leaf outside the ring', Uint8Array.of(VNODES, 1, ...leaf(VNODES * LEAVES))],
-    ['have one leaf twice', Uint8Array.of(VNODES, 2, ...leaf(3), ...leaf(3))],
-  ])('saved trees that %s are rebuilt, and erased by the first row write', (_, record) => {
-    const store = new MemoryStore();
-    fill(store, KEYS);
-    store.begin();
-    store.writeMeta('trees', record);
-    store.commit();
-    const rows = new Rows(store);
-    expect(rows.trees.isComplete).toBe(false);
-    rows.build();
-    expect(firstWrongLeaf(store, rows.trees, VNODES)).toBeUndefined();
-    rows.write(0, 4);
-    // Another release may be able to read the record, and must not find it.
-    expect(store.readDerived('trees')).toEqual(new Uint8Array(0));
-  });
-
-  it('a clean stop replaces unreadable saved trees', () => {
-    const { store } = saved();
-    store.begin();
-    store.writeMeta('trees', Uint8Array.of(1));
-    store.commit();
-    const rows = new Rows(store);
-    rows.build();
-    store.begin();
-    rows.trees.save();
-    store.commit();
-    expect(new Trees(store, VNODES).isComplete).toBe(true);
   });
 });

@@ -1,10 +1,8 @@
-import { DecodeError, latin1, Reader, Writer } from '@circlet/shared/codec/bytes.ts';
-import { type Infer, id, list, struct, varint } from '@circlet/shared/codec/schema.ts';
+import { DecodeError, latin1 } from '@circlet/shared/codec/bytes.ts';
 import type { Words128 } from '@circlet/shared/hash/md5.ts';
-import { isEmptyHash, EMPTY_HASH, rowHash, fullHash, xor } from '@circlet/shared/merkle/hash.ts';
+import { isEmptyHash, EMPTY_HASH, rowHash, xor } from '@circlet/shared/merkle/hash.ts';
 import type { Range } from '@circlet/shared/merkle/range.ts';
 import { LEAVES, MerkleTree, TREE_DEPTH } from '@circlet/shared/merkle/tree.ts';
-import { VNODES_MAX } from '@circlet/shared/ring/position.ts';
 import type { SliceSize } from '../background/job.ts';
 import { decodeRow, type Row } from '../store/row.ts';
 import {
@@ -18,7 +16,12 @@ import {
   type Store,
   valueBytes,
 } from '../store/store.ts';
-import { readTrees, writeTrees } from '../store/trees-record.ts';
+
+/** `at` counts the leaves across the whole ring. */
+interface Leaf {
+  readonly at: number;
+  readonly hash: Words128;
+}
 
 /** A leaf that is being read again. Like a tree during the build, `sum` follows the writes behind the cursor. */
 interface Recount {
@@ -30,9 +33,9 @@ interface Recount {
 /**
  * The in-memory Merkle trees of all vnodes. Every row write updates them in the same cycle.
  *
- * A clean stop saves the trees. After any other exit they are rebuilt from the rows, in the background and in
- * ring order. A write behind the build cursor is applied at once; a write ahead of it is picked up by the
- * build.
+ * `summary/summary.ts` keeps the trees across restarts. A store that has none, as after a restore, builds them from its
+ * rows, in the background and in ring order. A write behind the build cursor is applied at once; a write ahead of it is
+ * picked up by the build.
  *
  * A row that fails its checksum counts as absent, so a peer sees it as missing. A row that becomes corrupt
  * later keeps its old hash until a read or the scrub finds it. Its leaf is then recounted in slices, because a leaf
@@ -40,7 +43,7 @@ interface Recount {
  */
 export class Trees {
   private readonly store: Store;
-  private readonly vnodes: number;
+  readonly vnodes: number;
   private readonly trees = new Map<number, MerkleTree>();
   /** The build cursor: the trees include every row up to here. */
   private built: Locator | undefined;
@@ -49,13 +52,32 @@ export class Trees {
   private readonly recounts = new Map<number, Recount>();
   /** The leaves whose hashes are known to be wrong until their recounts end. */
   private readonly stale = new Set<number>();
-  /** The state of the copy saved in the store. It is `current` until the next row write. */
-  private record: 'none' | 'current' | 'unusable' = 'none';
+  /** How many leaves have turned out wrong although they were not stale. */
+  corrections = 0;
 
   constructor(store: Store, vnodes: number) {
     this.store = store;
     this.vnodes = vnodes;
-    this.load();
+  }
+
+  /** Returns complete trees with these leaves. Throws {@link DecodeError}. */
+  static restore(store: Store, vnodes: number, leaves: readonly Leaf[], stale: readonly number[]): Trees {
+    const trees = new Trees(store, vnodes);
+    trees.isComplete = true;
+    for (const { at, hash } of leaves) trees.redo(at, hash);
+    for (const leaf of stale) trees.redo(leaf, undefined);
+    return trees;
+  }
+
+  /** Repeats what {@link changed} has returned, or without a `difference`, what {@link replaced} has done. */
+  redo(leaf: number, difference: Words128 | undefined): void {
+    if (leaf >= this.vnodes * LEAVES) throw new DecodeError('a leaf outside the ring');
+    if (difference === undefined) this.markStale(leaf);
+    else this.tree(Math.floor(leaf / LEAVES)).toggle(leaf % LEAVES, difference);
+  }
+
+  get staleLeaves(): readonly number[] {
+    return [...this.stale];
   }
 
   get progress(): number | undefined {
@@ -87,20 +109,21 @@ export class Trees {
     return level > TREE_DEPTH ? 0 : (this.trees.get(vnode)?.leavesWithRows(level, index) ?? 0);
   }
 
-  /** Applies a row write or deletion of the current cycle. */
-  changed(at: Locator, before: Row | undefined, after: Row | undefined): void {
-    this.invalidateSaved();
-    if (!this.isCounted(at)) return;
+  /** Applies a row write or deletion of the current cycle. Returns the XOR of the row's old and new hash. */
+  changed(at: Locator, before: Row | undefined, after: Row | undefined): Words128 {
     const oldHash = before === undefined ? EMPTY_HASH : rowHash(at.prefix, before.digest);
     const newHash = after === undefined ? EMPTY_HASH : rowHash(at.prefix, after.digest);
-    this.toggle(at, xor(oldHash, newHash));
+    const difference = xor(oldHash, newHash);
+    if (this.isCounted(at)) this.toggle(at, difference);
+    return difference;
   }
 
   /** Applies the overwrite of an unreadable row. Its old hash is unknown, so the leaf is stale. */
   replaced(at: Locator): void {
-    this.invalidateSaved();
-    if (!this.isCounted(at)) return;
-    const leaf = this.leafOf(at.prefix);
+    if (this.isCounted(at)) this.markStale(this.leafOf(at.prefix));
+  }
+
+  private markStale(leaf: number): void {
     this.stale.add(leaf);
     this.beginRecount(leaf);
   }
@@ -158,10 +181,11 @@ export class Trees {
   /** Ends a leaf's recount, and returns whether its hash was wrong. */
   private correct(leaf: number, sum: Words128): boolean {
     this.recounts.delete(leaf);
-    this.stale.delete(leaf);
+    const wasStale = this.stale.delete(leaf);
     const tree = this.tree(Math.floor(leaf / LEAVES));
     const difference = xor(sum, tree.hash(TREE_DEPTH, leaf % LEAVES));
     tree.toggle(leaf % LEAVES, difference);
+    if (!wasStale && !isEmptyHash(difference)) this.corrections++;
     return !isEmptyHash(difference);
   }
 
@@ -175,49 +199,16 @@ export class Trees {
     return found;
   }
 
-  /** Saves the trees. Call it in the last transaction before a clean stop. */
-  save(): void {
-    if (!this.isComplete || this.record === 'current') return;
-    // No request waits any more, and without saved trees the next start would read all rows.
-    this.recountStale(RECOUNT_AT_STOP);
-    if (this.hasStaleLeaves) return;
-    const writer = new Writer();
-    saved.write(writer, { vnodes: this.vnodes, leaves: [...this.leaves()] });
-    writeTrees(this.store, writer.finish());
-    this.record = 'current';
-  }
-
-  private *leaves(): Generator<Infer<typeof savedLeaf>> {
+  /** Returns the leaves that are not empty. */
+  leaves(): readonly Leaf[] {
+    const leaves: Leaf[] = [];
     for (const [vnode, tree] of this.trees) {
       for (let leaf = 0; leaf < LEAVES; leaf++) {
         const hash = tree.hash(TREE_DEPTH, leaf);
-        if (!isEmptyHash(hash)) yield { at: vnode * LEAVES + leaf, hash: fullHash(hash) };
+        if (!isEmptyHash(hash)) leaves.push({ at: vnode * LEAVES + leaf, hash });
       }
     }
-  }
-
-  private load(): void {
-    const record = readTrees(this.store);
-    if (record.length === 0) return;
-    const leaves = leavesIn(record, this.vnodes);
-    if (leaves === undefined) {
-      this.record = 'unusable';
-      return;
-    }
-    for (const { at, hash } of leaves)
-      this.tree(Math.floor(at / LEAVES)).toggle(at % LEAVES, rowHash(0, hash));
-    this.isComplete = true;
-    this.record = 'current';
-  }
-
-  /**
-   * Invalidates the saved trees in the transaction of the first row write. A restart after a crash must not
-   * load trees that miss the write, and another release must not load trees that this one could not read.
-   */
-  private invalidateSaved(): void {
-    if (this.record === 'none') return;
-    this.record = 'none';
-    writeTrees(this.store, new Uint8Array(0));
+    return leaves;
   }
 
   private isCounted(at: Locator): boolean {
@@ -256,34 +247,9 @@ export function hashOf(entry: Entry): Words128 {
   return entry.kind === 'corrupt' ? EMPTY_HASH : rowHash(entry.at.prefix, decodeRow(entry.value).digest);
 }
 
-/**
- * Decodes saved trees. Returns undefined if they are malformed or for another ring, and the trees are then
- * rebuilt.
- */
-function leavesIn(record: Uint8Array, vnodes: number): readonly Infer<typeof savedLeaf>[] | undefined {
-  try {
-    const reader = new Reader(record);
-    const { vnodes: savedVnodes, leaves } = saved.read(reader);
-    reader.finish();
-    const indexes = new Set(leaves.map(({ at }) => at));
-    const isValid =
-      savedVnodes === vnodes &&
-      indexes.size === leaves.length &&
-      leaves.every(({ at }) => at < vnodes * LEAVES);
-    return isValid ? leaves : undefined;
-  } catch (error) {
-    if (!(error instanceof DecodeError)) throw error;
-    return undefined;
-  }
-}
-
 export function isUpTo(at: Locator, last: Locator): boolean {
   return at.prefix < last.prefix || (at.prefix === last.prefix && latin1(at.key) <= latin1(last.key));
 }
 
-/** A few leaves, which take a few seconds if they are not cached. */
-export const RECOUNT_AT_STOP: SliceSize = { rows: 16_384, bytes: 16 * 2 ** 20 };
 /** This much is read in a fraction of a millisecond. */
 const BUILD_BYTES = 512 * 1024;
-const savedLeaf = struct({ at: varint, hash: id(16) });
-const saved = struct({ vnodes: varint, leaves: list(savedLeaf, VNODES_MAX * LEAVES) });

@@ -93,6 +93,11 @@ export class ReplicaServer {
     return isWrite && this.options.store.readOnly ? 'read_only' : undefined;
   }
 
+  private refuseForRoom(cycle: Cycle, from: FrameHeader, message: ReplicaRequest): void {
+    refuse(cycle, from, message, 'read_only');
+    this.replicas.rows?.refused();
+  }
+
   private serve(cycle: Cycle, from: FrameHeader, message: ReplicaRequest): void {
     try {
       if (isListRequest(message)) {
@@ -102,7 +107,7 @@ export class ReplicaServer {
       checkFullKey(message.key);
       if (message.kind === 'read') this.read(cycle, from, message);
       else if (!hasRoomForWrite(this.options.store, this.replicas, message))
-        refuse(cycle, from, message, 'read_only');
+        this.refuseForRoom(cycle, from, message);
       else if (message.kind === 'lead' || message.kind === 'merge') this.write(cycle, from, message);
       else this.serveAtomic(cycle, from, message);
     } catch (error) {

@@ -47,6 +47,8 @@ export interface RowObserver {
   requested(at: Locator): void;
   /** A copy of a write has waited past its deadline. */
   shed(key: FullKey): void;
+  /** A write has found no room. */
+  refused(): void;
   /** Hints were merged into these rows. */
   delivered(merged: readonly MergedEntry[]): void;
   /** The row is corrupt, or replaces a corrupt row and is not repaired yet. */

@@ -29,6 +29,7 @@ export class MemoryStore implements Store {
   private readonly byKey = new SortedList<Locator, StoredEntry>(inKeyOrder);
   private readonly intents = new Set<string>();
   private readonly meta = new Map<string, Uint8Array>();
+  private readonly log: Uint8Array[] = [];
   private valueBytes = 0;
   private undo: (() => void)[] = [];
 
@@ -149,6 +150,16 @@ export class MemoryStore implements Store {
     const before = this.meta.get(name);
     this.meta.set(name, copyOf(value));
     this.undo.push(() => (before === undefined ? this.meta.delete(name) : this.meta.set(name, before)));
+  }
+
+  writeLog(index: number, block: Uint8Array): void {
+    const before = this.log[index];
+    this.log[index] = copyOf(block);
+    this.undo.push(() => (before === undefined ? this.log.pop() : (this.log[index] = before)));
+  }
+
+  readLog(): readonly (Uint8Array | 'corrupt')[] {
+    return this.log;
   }
 
   markRecovered(): void {

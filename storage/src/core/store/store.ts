@@ -58,6 +58,10 @@ export interface Store {
   count(table: Table): number;
   /** The share of the ring that the count of rows covers, if the store counts them only after it has opened. */
   readonly countedShare?: number;
+  /** How far such a store has counted, unless it knows the count to be wrong. */
+  readonly rowCount?: RowCount | undefined;
+  /** Gives such a store the `rowCount` that it had after its last row write. */
+  resumeCount?(count: RowCount): void;
   /** Tells a store that rows have vanished from it, so that it counts them again in the background. */
   recountRows?(): void;
   /** Returns the bytes that the contents take on disk. The file may be larger. */
@@ -70,6 +74,13 @@ export interface Store {
   /** Reads a metadata record that can be rebuilt from the tables. A corrupt one reads as absent. */
   readDerived(name: string): Uint8Array | undefined;
   writeMeta(name: MetaName, value: Uint8Array): void;
+  /**
+   * Replaces a block of the redo log (`summary/redo-log.ts`), or adds the next one. The store keeps the array, which has at
+   * most {@link LOG_BLOCK_BYTES}. Like a row, a block does not make its commit sync at once.
+   */
+  writeLog(index: number, block: Uint8Array): void;
+  /** Returns the committed blocks in the order of their indexes. */
+  readLog(): readonly (Uint8Array | 'corrupt')[];
 
   /**
    * True if the last acknowledged commits may be missing, with no trace of what they held. It stays true
@@ -83,6 +94,15 @@ export interface Store {
   commit(): void;
   rollback(): void;
   close(): void;
+}
+
+/** Eight such blocks fill a page of SQLite. */
+export const LOG_BLOCK_BYTES = 490;
+
+/** The number of rows with prefixes up to `to`. */
+export interface RowCount {
+  readonly rows: number;
+  readonly to: number;
 }
 
 /**

@@ -1,7 +1,7 @@
 import type { Store } from './store.ts';
 
 /**
- * The record of the saved Merkle trees also shows whether a release without stamps has written rows.
+ * The record of the saved Merkle trees (`summary/summary.ts`) also shows whether a release without stamps has written rows.
  *
  * Such a release erases the record with its first row write, unless it is empty, even if it cannot read it. This
  * release puts a mark in front of the trees, and keeps it when it erases them. So the mark is gone if a row may

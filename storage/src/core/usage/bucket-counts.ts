@@ -13,6 +13,13 @@ export interface Count extends Amount {
   readonly name: string;
 }
 
+/** What a row write does to the count of its bucket. */
+export interface CountChange {
+  readonly bucket: string;
+  readonly old: LiveValue | undefined;
+  readonly next: LiveValue | undefined;
+}
+
 export interface CountLimits {
   /** Further buckets share one count. The two kinds of key in a bucket take one each. */
   readonly buckets: number;
@@ -55,6 +62,11 @@ export class BucketCounts {
 
   get hasSlots(): boolean {
     return this.slotCount > 0;
+  }
+
+  replace({ bucket, old, next }: CountChange): void {
+    if (next !== undefined) this.add(bucket, next);
+    if (old !== undefined) this.remove(bucket, old);
   }
 
   add(name: string, { bytes, expiresAtMs }: LiveValue): void {

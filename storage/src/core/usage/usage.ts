@@ -1,6 +1,5 @@
-import { DecodeError, latin1, Reader, Writer } from '@circlet/shared/codec/bytes.ts';
-import { id, struct } from '@circlet/shared/codec/schema.ts';
-import { EMPTY_HASH, fullHash, isEmptyHash, xor } from '@circlet/shared/merkle/hash.ts';
+import { latin1 } from '@circlet/shared/codec/bytes.ts';
+import { isEmptyHash } from '@circlet/shared/merkle/hash.ts';
 import { wholeVnode } from '@circlet/shared/merkle/range.ts';
 import { CLOCK_ERROR_MS } from '@circlet/shared/protocol/limits.ts';
 import {
@@ -22,7 +21,7 @@ import {
   valueBytes,
 } from '../store/store.ts';
 import type { SliceSize, Work } from '../background/job.ts';
-import { BucketCounts, snapshotSchema } from './bucket-counts.ts';
+import { BucketCounts, type CountChange } from './bucket-counts.ts';
 import { liveValueOf } from './live-value.ts';
 
 /**
@@ -34,43 +33,54 @@ type Progress =
   | { readonly kind: 'counting'; readonly withTrees: boolean; readonly cursor: Locator | undefined }
   | { readonly kind: 'lost'; readonly recountAtMs: number };
 
+interface Start {
+  readonly counts?: BucketCounts | undefined;
+  readonly withTrees?: boolean;
+}
+
 /**
  * Counts the live keys and value bytes in this node's rows, by bucket. Like the Merkle trees, the counts are updated
- * by every row write, saved by a clean stop, and otherwise rebuilt in the background.
- *
- * The saved counts name the trees that they belong to. So they need no invalidation, and are recognised as outdated
- * even after a release that does not know them has changed the rows.
+ * by every row write, kept across restarts by `summary/summary.ts`, and otherwise rebuilt in the background.
  */
 export class Usage {
+  readonly generation: string;
   private readonly store: Store;
-  private readonly trees: Trees;
-  private readonly generation: string;
-  private readonly vnodes: number;
   private counts: BucketCounts;
   private progress: Progress = { kind: 'done' };
 
-  /** `trees` must not be partly built, unless `isWithTrees` is false. */
-  constructor(store: Store, trees: Trees, ring: Ring, wallMs: number, isWithTrees: boolean) {
+  /** Without `counts`, it counts the rows. `withTrees` says that a build of the trees is about to read them all. */
+  constructor(store: Store, ring: Ring, wallMs: number, { counts, withTrees = false }: Start = {}) {
     this.store = store;
-    this.trees = trees;
     this.generation = ring.topology.generation;
-    this.vnodes = ring.vnodes;
-    const loaded = trees.isComplete ? this.load() : undefined;
-    this.counts = loaded ?? new BucketCounts(wallMs);
-    if (loaded === undefined && store.count('rows') > 0)
-      this.progress = { kind: 'counting', withTrees: isWithTrees && !trees.isComplete, cursor: undefined };
+    this.counts = counts ?? new BucketCounts(wallMs);
+    if (counts === undefined && store.count('rows') > 0)
+      this.progress = { kind: 'counting', withTrees, cursor: undefined };
   }
 
-  /** Returns the counts for a new topology: these, unless it is of another generation of the cluster. */
-  static adopt(before: Usage | undefined, store: Store, trees: Trees, ring: Ring, wallMs: number): Usage {
-    const hasNewTrees = before?.trees !== trees;
-    if (before !== undefined && !hasNewTrees && before.generation === ring.topology.generation) return before;
-    return new Usage(store, trees, ring, wallMs, hasNewTrees);
+  /** Whether all rows are counted. */
+  get isKnown(): boolean {
+    return this.progress.kind === 'done';
   }
 
-  /** Undefined until all rows are counted. */
   get liveKeys(): number | undefined {
-    return this.progress.kind === 'done' ? this.counts.keys : undefined;
+    return this.isKnown ? this.counts.keys : undefined;
+  }
+
+  /** The time up to which keys have expired from the counts. */
+  get nowSeconds(): number {
+    return this.counts.nowSeconds;
+  }
+
+  /**
+   * Whether counts that were saved at this time should be saved again. A start replays later writes as of that time, which
+   * makes their TTLs look longer, and it would take a long gap for a step of the clock.
+   */
+  hasOutrun(savedSeconds: number): boolean {
+    return this.counts.hasSlots && 1000 * (this.nowSeconds - savedSeconds) > CLOCK_STEP_MS / 2;
+  }
+
+  snapshot(): ReturnType<BucketCounts['snapshot']> | undefined {
+    return this.isKnown ? this.counts.snapshot() : undefined;
   }
 
   /** The share of the rows that a count has passed, unless none runs or the build of the trees does it. */
@@ -79,20 +89,20 @@ export class Usage {
     return progress.kind === 'counting' && !progress.withTrees ? shareUpTo(progress.cursor) : undefined;
   }
 
-  /** Applies a row write or deletion of the current cycle. */
-  changed(at: Locator, before: Row | undefined, after: Row | undefined): void {
-    if (!this.isCounted(at) || isInternal(at.key)) return;
+  /** Applies a row write or deletion of the current cycle. Returns its effect on the counts, if it has one. */
+  changed(at: Locator, before: Row | undefined, after: Row | undefined): CountChange | undefined {
+    if (!this.isCounted(at) || isInternal(at.key)) return undefined;
     const old = before && liveValueOf(at.key, before.state, this.generation);
     const next = after && liveValueOf(at.key, after.state, this.generation);
-    if (old?.bytes === next?.bytes && old?.expiresAtMs === next?.expiresAtMs) return;
-    const name = bucketOf(at.key);
-    if (next !== undefined) this.counts.add(name, next);
-    if (old !== undefined) this.counts.remove(name, old);
+    if (old?.bytes === next?.bytes && old?.expiresAtMs === next?.expiresAtMs) return undefined;
+    const change = { bucket: bucketOf(at.key), old, next };
+    this.counts.replace(change);
+    return change;
   }
 
   /** Applies the overwrite of an unreadable row. What the row had added to the counts is unknown. */
-  replaced(at: Locator, { now }: Cycle): void {
-    if (this.isCounted(at)) this.discard(now.monoMs);
+  replaced(at: Locator, monoMs: number): void {
+    if (this.isCounted(at)) this.discard(monoMs);
   }
 
   /** Gives up counts that no longer match the rows. */
@@ -121,67 +131,15 @@ export class Usage {
   }
 
   /** Returns the counts of the buckets after `after`, for the node `name` of the ring. */
-  page(after: string, ring: Ring, name: string): UsagePage {
+  page(after: string, ring: Ring, name: string, trees: Trees): UsagePage {
     if (this.progress.kind !== 'done') return UNKNOWN_USAGE;
     const buckets = this.counts.page(after, USAGE_PAGE_BUCKETS);
     return {
       isKnown: true,
       isCapped: this.counts.isCapped,
-      ownedShare: this.ownedShare(ring, name),
+      ownedShare: ownedShare(ring, name, trees),
       buckets,
     };
-  }
-
-  /** Saves the counts. Call it in the last transaction before a clean stop. */
-  save(): void {
-    if (this.store.readOnly || this.progress.kind !== 'done' || !this.trees.isComplete) return;
-    const writer = new Writer();
-    saved.write(writer, {
-      generation: this.generation,
-      rows: this.hashOfRows(),
-      counts: this.counts.snapshot(),
-    });
-    if (this.hasIntents) writer.u8(COUNTS_INTENTS);
-    this.store.writeMeta(RECORD, writer.finish());
-  }
-
-  private load(): BucketCounts | undefined {
-    const record = this.store.readDerived(RECORD);
-    if (record === undefined) return undefined;
-    try {
-      const reader = new Reader(record);
-      const { generation, rows, counts } = saved.read(reader);
-      if (this.hasIntents && reader.u8() !== COUNTS_INTENTS) return undefined;
-      reader.finish();
-      const isCurrent = generation === this.generation && rows === this.hashOfRows();
-      return isCurrent ? BucketCounts.restore(counts) : undefined;
-    } catch (error) {
-      // A later release may have saved another format.
-      if (!(error instanceof DecodeError)) throw error;
-      return undefined;
-    }
-  }
-
-  private get hasIntents(): boolean {
-    return this.store.indexedIntents().length > 0;
-  }
-
-  private hashOfRows(): string {
-    let hash = EMPTY_HASH;
-    for (let vnode = 0; vnode < this.vnodes; vnode++) hash = xor(hash, this.trees.hash(wholeVnode(vnode)));
-    return fullHash(hash);
-  }
-
-  /** Estimates the share from the leaves that have rows. Outside a move and its cleanup it is exact. */
-  private ownedShare(ring: Ring, name: string): number {
-    const all = Array.from({ length: this.vnodes }, (_, vnode) => wholeVnode(vnode));
-    const others = all.filter(
-      (each) => !ring.isOwner(each.vnode, name) && !isEmptyHash(this.trees.hash(each)),
-    );
-    if (others.length === 0) return WHOLE_SHARE;
-    const rowsIn = (ranges: typeof all) =>
-      ranges.reduce((sum, each) => sum + this.trees.rowsAtLeast(each), 0);
-    return Math.round(WHOLE_SHARE * (1 - rowsIn(others) / rowsIn(all)));
   }
 
   countNext({ rows, bytes }: SliceSize): Work | undefined {
@@ -209,6 +167,15 @@ export class Usage {
   }
 }
 
+/** Estimates the share from the leaves that have rows. Outside a move and its cleanup it is exact. */
+function ownedShare(ring: Ring, name: string, trees: Trees): number {
+  const all = Array.from({ length: ring.vnodes }, (_, vnode) => wholeVnode(vnode));
+  const others = all.filter((each) => !ring.isOwner(each.vnode, name) && !isEmptyHash(trees.hash(each)));
+  if (others.length === 0) return WHOLE_SHARE;
+  const rowsIn = (ranges: typeof all) => ranges.reduce((sum, each) => sum + trees.rowsAtLeast(each), 0);
+  return Math.round(WHOLE_SHARE * (1 - rowsIn(others) / rowsIn(all)));
+}
+
 export const UNKNOWN_USAGE: UsagePage = { isKnown: false, isCapped: false, ownedShare: 0, buckets: [] };
 
 const bucketOf = (key: FullKey): string => latin1(key, 1, 1 + (key[0] ?? 0));
@@ -220,7 +187,3 @@ export const isInternal = (key: FullKey): boolean => key[1] === 0;
 const RECOUNT_DELAY_MS = 10_000;
 /** A smaller step keeps an expired key in the counts for two more minutes at most. */
 const CLOCK_STEP_MS = 3_600_000;
-const RECORD = 'usage';
-/** Ends the record of a store with intents. 0.3.0 does not count such rows, so neither release may load the other's counts. */
-const COUNTS_INTENTS = 1;
-const saved = struct({ generation: id(16), rows: id(16), counts: snapshotSchema });

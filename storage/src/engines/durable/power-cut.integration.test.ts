@@ -4,7 +4,7 @@ import { Prng } from '@circlet/shared/prng.ts';
 import { temporaryFolder } from '@circlet/shared/testing/temporary-folder.ts';
 import { cases } from '@circlet/shared/testing/cases.ts';
 import { describe, expect, it } from 'vitest';
-import { storedWrites } from '../../../testing/durable/committer.ts';
+import { checkLog, storedWrites } from '../../../testing/durable/committer.ts';
 import {
   afterCut,
   joinSplitCalls,
@@ -54,6 +54,7 @@ function simulatePowerCuts(
     try {
       const store = open(join(data, file));
       const stored = storedWrites(store, WRITES);
+      if (stored.size > 0) checkLog(store, stored);
       if (store.mayHaveLostCommits) mayHaveLostCommits++;
       store.close();
       if (acked.some((write) => !stored.has(write))) withLoss++;
