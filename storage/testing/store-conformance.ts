@@ -457,7 +457,7 @@ export function conforms(engine: Engine): void {
     expect(store.readLog()).toEqual([]);
     const full = new Uint8Array(LOG_BLOCK_BYTES).fill(7);
     inTransaction(store, () => [full, full, full].forEach((block, index) => store.writeLog(index, block)));
-    inTransaction(store, () => ['a', 'ab'].forEach((text) => store.writeLog(1, bytes(text))));
+    inTransaction(store, () => ['a', 'ab'].forEach((each) => store.writeLog(1, bytes(each))));
     expect(store.readLog()).toEqual([full, bytes('ab'), full]);
   });
 

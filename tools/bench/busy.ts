@@ -1,3 +1,4 @@
+import { join } from 'node:path';
 import { randomInt } from 'node:crypto';
 import { setTimeout } from 'node:timers/promises';
 import { until } from '@circlet/cluster/testing/until.ts';
@@ -14,7 +15,8 @@ import {
   VICTIM,
 } from './runner/background.ts';
 import { BenchCluster } from './runner/cluster.ts';
-import { fillInBatches, nameOf } from './runner/filled-store.ts';
+import { discardTrees, fillInBatches, nameOf } from './runner/filled-store.ts';
+import { openStoreIn } from './runner/node-stores.ts';
 import { againstOption, checkoutsOf, positive } from './runner/flags.ts';
 import { expectStatus, type Load, loadUntil, measure } from './runner/load.ts';
 import { print } from './runner/report.ts';
@@ -53,7 +55,10 @@ const JOBS: Readonly<Record<string, (cluster: BenchCluster, options: Options) =>
   },
   async trees(cluster, { keys }) {
     const builds = cluster.treeBuilds(VICTIM);
-    await cluster.local.supervisor.kill(VICTIM);
+    await cluster.local.supervisor.stop(VICTIM);
+    const store = await openStoreIn(join(cluster.local.layout.shape.dataDir, VICTIM), 1024);
+    discardTrees(store);
+    store.close();
     await cluster.local.supervisor.start(VICTIM);
     return { rows: keys, isDone: async () => cluster.treeBuilds(VICTIM) > builds };
   },

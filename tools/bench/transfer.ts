@@ -118,15 +118,12 @@ async function scrub({ cluster }: Run): Promise<string> {
   return `at most ${((cpuUs(pids) - beganUs) / ((QUIET_MS / 1000) * SCRUB_ROWS_PER_SECOND)).toFixed(0)} µs CPU per row`;
 }
 
-/** Kills a node and restarts it. Measures until it is ready, and from then until all its trees are. */
-async function crash({ cluster, keys }: Run): Promise<string> {
-  const builds = cluster.treeBuilds(VICTIM);
+/** Kills a node and restarts it. Measures until it is ready, and from then until it knows its keys, and so has its trees. */
+async function crash({ cluster }: Run): Promise<string> {
   await cluster.local.supervisor.kill(VICTIM);
   const ready = await seconds(cluster.local.supervisor.start(VICTIM));
-  const pids = [cluster.local.pid(VICTIM)];
-  const readyUs = cpuUs(pids);
-  const built = await seconds(cluster.untilTreesBuilt(VICTIM, builds + 1));
-  return `ready after ${ready}, trees ${built} later, ${((cpuUs(pids) - readyUs) / keys).toFixed(1)} µs CPU per row`;
+  const hasCounts = async () => (await gauge(cluster, VICTIM, 'circlet_store_live_keys')) !== undefined;
+  return `ready after ${ready}, trees and counts ${await seconds(until('it has its counts', hasCounts, PHASE_MS_MAX))} later`;
 }
 
 async function stop({ cluster: { local } }: Run): Promise<string> {

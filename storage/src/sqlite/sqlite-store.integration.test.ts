@@ -120,10 +120,10 @@ describe('durability', () => {
 
   it('the durability pragmas hold after creating a store, reopening it, and running transactions', () => {
     const path = freshPath();
-    for (const boot of ['first', 'second', 'third']) {
+    for (const start of ['first', 'second', 'third']) {
       const store = open(path);
       expect(settings(store)).toEqual(SETTINGS);
-      put(store, 'rows', at(1), boot);
+      put(store, 'rows', at(1), start);
       inTransaction(store, () => store.get('rows', at(1)));
       expect(settings(store)).toEqual(SETTINGS);
       store.close();
@@ -382,12 +382,12 @@ describe('unusable files and corrupt meta records', () => {
       'a block of its log',
       "UPDATE redo SET d = unhex(hex(substr(d, 1, 50)) || '5a' || hex(substr(d, 52))) WHERE i = 1",
     ],
-  ])('the trees are rebuilt if %s fails its checksum', (_, damage) => {
+  ])('the trees are rebuilt if %s fails its checksum', (_, update) => {
     const path = freshPath();
     const store = open(path);
     fill(store, keysOf(300));
     summarise(store).write(keysOf(100), 1);
-    connectionOf(store).exec(damage);
+    connectionOf(store).exec(update);
     store.close();
     const again = open(path);
     const node = boot(again);

@@ -5,7 +5,7 @@ import { setImmediate } from 'node:timers/promises';
 import { must } from '@circlet/shared/assert.ts';
 import { fullKey } from '@circlet/shared/ring/key.ts';
 import { positionOf, prefixOf } from '@circlet/shared/ring/position.ts';
-import type { Locator } from '@circlet/storage/core/store/store.ts';
+import type { Locator, Store } from '@circlet/storage/core/store/store.ts';
 import { measureAll } from './load.ts';
 import { downgradeStoreIn, openStoreIn } from './node-stores.ts';
 
@@ -85,12 +85,16 @@ async function fillStore(
       // Ctrl-C is handled only between turns of the event loop.
       await setImmediate();
     }
-    // Discard the Merkle trees that the pod saved on shutdown. They lack these rows, and correcting them leaf
-    // by leaf would take hours.
-    store.begin();
-    store.writeMeta('trees', new Uint8Array(0));
-    store.commit();
+    // They lack these rows, and correcting them leaf by leaf would take hours.
+    discardTrees(store);
   } finally {
     store.close();
   }
+}
+
+/** Makes the next start build its Merkle trees from the rows. */
+export function discardTrees(store: Store): void {
+  store.begin();
+  store.writeMeta('trees', new Uint8Array(0));
+  store.commit();
 }

@@ -26,6 +26,8 @@ const CACHED_GETS_PER_SECOND = 100;
 const OVERLOAD_CONNECTIONS = 3_072;
 const CONNECTIONS_PER_BURST = 256;
 const POLL_MS = 250;
+/** A node that has crashed has its trees at once, and then gets the writes that it has missed. */
+const CATCH_UP_MS = 5_000;
 
 /** The production overlay has all three features. Each also runs alone, which shows what it costs. */
 const ROWS = {
@@ -41,13 +43,12 @@ const ROWS = {
 const JOBS: Readonly<Record<string, (cluster: BenchCluster, meter: Meter) => Promise<IsDone>>> = {
   backup: beginBackup,
   async crash(cluster) {
-    const builds = cluster.treeBuilds(VICTIM);
     await cluster.local.supervisor.kill(VICTIM);
     await cluster.local.supervisor.start(VICTIM);
+    const endMs = performance.now() + CATCH_UP_MS;
     // The gauge is absent while the node counts.
     return async () =>
-      cluster.treeBuilds(VICTIM) > builds &&
-      (await gauge(cluster, VICTIM, 'circlet_store_live_keys')) !== undefined;
+      performance.now() > endMs && (await gauge(cluster, VICTIM, 'circlet_store_live_keys')) !== undefined;
   },
   refill: (cluster) => beginTransfer(cluster, VICTIM),
   async prune(cluster, meter) {

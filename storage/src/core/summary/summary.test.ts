@@ -127,7 +127,7 @@ type Log = ReturnType<MemoryStore['readLog']>;
 it.each<[string, (log: Log) => Log]>([
   ['is gone', () => []],
   ['has a corrupt block', (log) => log.with(1, 'corrupt')],
-  ['ends with a corrupt block', (log) => log.with(-1, 'corrupt')],
+  ['ends with a corrupt block', (log) => log.with(log.length - 1, 'corrupt')],
   ['lacks a block', (log) => log.toSpliced(1, 1)],
   ['has an old block in its middle', (log) => log.with(1, Uint8Array.of(0, 0, 0, 0, 1, 0))],
   ['has a block of an unknown format', (log) => log.with(1, Uint8Array.of(1))],
@@ -150,7 +150,7 @@ it('a summary of another number of vnodes is not used, and one of another genera
   const store = filled();
   summarise(store);
   const { topology } = RING;
-  const larger = { ...RING, topology, vnodes: 2 * RING.vnodes } as Ring;
+  const larger = new Ring({ ...topology, owners: [...topology.owners, ...topology.owners] }, DIGEST_KEY);
   expect(boot(store, larger).trees.isComplete).toBe(false);
   const later = boot(store, new Ring({ ...topology, generation: 'x'.repeat(16) }, DIGEST_KEY));
   expect([later.areTreesRight(), later.usage.liveKeys]).toEqual([true, undefined]);
