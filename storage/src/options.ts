@@ -42,7 +42,7 @@ export const storageOptions = {
     min: 0,
     max: 64 * 1024 * 1024,
     fallback: 0,
-    help: "The engine's cache in KiB. 0 takes half of the container's memory limit above 384 MiB (448 MiB with rocksdb), or 64 MiB without a limit.",
+    help: "The most that the engine's cache may take, in KiB. 0 takes half of the container's memory limit above 384 MiB (448 MiB with rocksdb), or 64 MiB without a limit. SQLite uses at most 16 MiB of it until its file exceeds 1 GiB.",
   }),
   hintKeysMax: integer({
     min: 0,

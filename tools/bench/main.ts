@@ -20,6 +20,7 @@ const PRESETS: Readonly<Record<string, () => Promise<{ readonly preset: Command 
   locks: () => import('./locks/main.ts'),
   messages: () => import('./messages.ts'),
   neighbours: () => import('./neighbours/main.ts'),
+  'new-keys': () => import('./new-keys.ts'),
   nodes: () => import('./nodes.ts'),
   overload: () => import('./overload/main.ts'),
   restart: () => import('./restart.ts'),

@@ -20,6 +20,7 @@ const TINY: Readonly<Record<string, string>> = {
   'bench:locks': '--locks 20 --seconds 0.5 --share 0.5',
   'bench:messages': '--nodes 3 8 --keys 50 --seconds 10',
   'bench:neighbours': '--seconds 2 --rounds 1 puts batches one-item',
+  'bench:new-keys': '--mib 1 --operations 100 --rounds 1',
   'bench:nodes': '--nodes 6 --keys 100 --rate 50 --seconds 1 --rounds 1',
   'bench:overload': '--seconds 1 --uncapped get-256',
   'bench:restart': '--keys 2000 --away 1 --rate 30',

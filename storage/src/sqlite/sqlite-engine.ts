@@ -57,7 +57,8 @@ class SqliteEngine implements Engine {
     this.quarantined = quarantinedIn(dataDir);
     this.pageFile = new PageFile(path, PAGE_BYTES);
     this.files = new OpenFiles([path, walPathOf(path)]);
-    const pages = new RowPages(this.pageFile, this.store.rootOfRows, (1024 * cacheKiB) / PAGE_BYTES);
+    const cachePages = (): number => (1024 * this.store.cache.kiB) / PAGE_BYTES;
+    const pages = new RowPages(this.pageFile, this.store.rootOfRows, cachePages);
     this.store.commits.onCheckpoint = (written) => {
       pages.forget(written);
       const writes = new Set(written.map((page) => Math.floor(page / PAGES_PER_WRITE)));

@@ -27,6 +27,7 @@ import { WalWatermark } from './integrity/wal-watermark.ts';
 import { dropJournal, rowsInJournal } from './format-6.ts';
 import { IntentTable } from './intent-table.ts';
 import { KeyIndex, type RunSizes } from './key-index.ts';
+import { PageCache } from './page-cache.ts';
 import { loadCount } from './saved-count.ts';
 import { SQLITE_FILES } from './store-file.ts';
 import { formatOf, FORMATS, isNewStore, markFormat, markStore } from './store-format.ts';
@@ -36,7 +37,7 @@ export const PAGE_BYTES = 4096;
 export interface SqliteOptions {
   /** The database file, or `:memory:`. Its directory is created if missing. */
   readonly path: string;
-  /** The size of the page cache. A larger cache speeds up reads of a large store, at the cost of memory. */
+  /** The most that the page cache may take. A larger cache speeds up reads of a large store, at the cost of memory. */
   readonly cacheKiB: number;
   /** Returns the 16-byte disk id for a new store. Random by default. */
   readonly newDisk?: () => Uint8Array;
@@ -68,6 +69,9 @@ export class SqliteStore implements Store {
   private readonly keys: KeyIndex;
   private readonly intents: IntentTable;
   readonly size: FileSize;
+  readonly cache: PageCache;
+  /** `bytesWritten` when the cache was last fitted to the file. */
+  private fittedAt = 0;
   /** Undefined for an in-memory database, as is `lock`. */
   private readonly file: string | undefined;
   private readonly lock: StoreLock | undefined;
@@ -107,9 +111,11 @@ export class SqliteStore implements Store {
       // Exclusive mode saves six system calls per commit, and keeps other connections out.
       this.database.exec('PRAGMA locking_mode = EXCLUSIVE');
       const isNew = isNewStore(path, this.database);
-      this.configure(isNew, cacheKiB);
+      this.configure(isNew);
       if (isNew) this.createTables();
       this.size = new FileSize(this.database);
+      this.cache = new PageCache(this.database, cacheKiB);
+      this.cache.fit(this.size.fileBytes);
       this.rows = new ChainTable(this.database, 'rows');
       this.hints = new ChainTable(this.database, 'hints', () => this.counts.hints === 0);
       this.keys = new KeyIndex(
@@ -345,6 +351,9 @@ export class SqliteStore implements Store {
   private committed(): void {
     this.size.invalidate();
     this.begin();
+    if (this.bytesWritten - this.fittedAt < FIT_CACHE_BYTES) return;
+    this.fittedAt = this.bytesWritten;
+    this.cache.fit(this.size.fileBytes);
   }
 
   rollback(): void {
@@ -515,7 +524,7 @@ export class SqliteStore implements Store {
     return table === 'rows' ? this.rows : this.hints;
   }
 
-  private configure(isNew: boolean, cacheKiB: number): void {
+  private configure(isNew: boolean): void {
     const { database } = this;
     // A page should hold several packed rows of a few hundred bytes. The size cannot change once a table
     // exists.
@@ -526,7 +535,6 @@ export class SqliteStore implements Store {
     CommitPath.configure(database);
     // A container may have no temporary directory. SQLite would use it only to undo a statement, and ours are small.
     database.exec('PRAGMA temp_store = MEMORY');
-    database.exec(`PRAGMA cache_size = -${cacheKiB}`);
   }
 
   private createTables(): void {
@@ -559,6 +567,7 @@ export class SqliteStore implements Store {
   }
 }
 
+const FIT_CACHE_BYTES = 16 * 1024 * 1024;
 const REPACK_BYTES = 16 * PAGE_BYTES;
 
 /**

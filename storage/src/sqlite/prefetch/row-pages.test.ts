@@ -20,7 +20,7 @@ function storeWithPages() {
   const pages = new RowPages(
     { read: (number) => (read.push(number), file.read(number)) },
     store.rootOfRows,
-    300,
+    () => 300,
   );
   store.commits.onCheckpoint = (written) => pages.forget(written);
   const random = new Prng(1).next;
@@ -88,5 +88,5 @@ it('a load ends without an error on pages of random bytes', async () => {
     return Promise.resolve(new TablePage(bytes));
   };
   for (let prefix = 0; prefix < 1_000; prefix++)
-    await expect(new RowPages({ read }, 2, 300).load(prefix % 20, true)).resolves.toBeUndefined();
+    await expect(new RowPages({ read }, 2, () => 300).load(prefix % 20, true)).resolves.toBeUndefined();
 });

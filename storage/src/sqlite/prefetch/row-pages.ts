@@ -17,7 +17,7 @@ const ROOM_FOR_UPDATE = 64;
 export class RowPages {
   private readonly file: Pick<PageFile, 'read'>;
   private readonly root: number;
-  private readonly generationSize: number;
+  private readonly cachePages: () => number;
   /**
    * What was used so recently that SQLite still has it: interior pages by their number, and rows by `rowKey`. When the
    * newer generation is full, the older one is dropped.
@@ -25,10 +25,10 @@ export class RowPages {
   private newer = new Map<number, TablePage | 'row'>();
   private older = new Map<number, TablePage | 'row'>();
 
-  constructor(file: Pick<PageFile, 'read'>, root: number, cachePages: number) {
+  constructor(file: Pick<PageFile, 'read'>, root: number, cachePages: () => number) {
     this.file = file;
     this.root = root;
-    this.generationSize = Math.min(GENERATION_MAX, cachePages / 3);
+    this.cachePages = cachePages;
   }
 
   isCached(prefix: number): boolean {
@@ -87,7 +87,7 @@ export class RowPages {
   }
 
   private remember(key: number, value: TablePage | 'row'): void {
-    if (this.newer.set(key, value).size >= this.generationSize)
+    if (this.newer.set(key, value).size >= Math.min(GENERATION_MAX, this.cachePages() / 3))
       [this.older, this.newer] = [this.newer, new Map<number, TablePage | 'row'>()];
   }
 }
