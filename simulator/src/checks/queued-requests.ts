@@ -1,4 +1,4 @@
-import { weightOfBytes, weightOfTransaction } from '@circlet/coordinator/core/admission/costs.ts';
+import { weightOfBytes } from '@circlet/coordinator/core/admission/costs.ts';
 import type { MessageKind } from '@circlet/shared/protocol/message.ts';
 import { PairMap } from '../world/pair-map.ts';
 import type { Frame } from '../world/tap.ts';
@@ -29,13 +29,10 @@ interface Sent {
   readonly weight: number;
 }
 
-/** A coordinator has forgotten a write by then, and the reads of a snapshot, which alone come in large numbers. */
-const REMEMBERED_MS = { write: 62_000, read: 5_000 };
-
+/** A window holds an unanswered request for a second, and is emptied five times a second. */
+const IN_WINDOW_MS = 1_200;
 /** The smallest window of a node. */
 const QUEUE_MIN = 16;
-/** Transactions that weigh so much at once can fill a window. The check does not know their owners. */
-const BURST_MIN = 4 * QUEUE_MIN;
 
 /** The requests of one coordinator to one node. */
 interface Link {
@@ -47,7 +44,8 @@ interface Link {
 
 interface OpenTransaction {
   readonly coordinator: string;
-  readonly weight: number;
+  /** The owners of each of its keys. */
+  readonly owners: readonly string[];
   readonly sentMs: number;
   endMs: number;
 }
@@ -60,11 +58,11 @@ export class QueuedRequests {
   /** A window also counts the requests that admitted transactions have yet to send. Returns the function that ends it. */
   onTransaction(
     coordinator: string,
-    keys: number,
+    owners: readonly string[],
     sentMs: number,
     timeoutMs: number,
   ): (nowMs: number) => void {
-    const transaction = { coordinator, weight: weightOfTransaction(keys), sentMs, endMs: sentMs + timeoutMs };
+    const transaction = { coordinator, owners, sentMs, endMs: sentMs + timeoutMs };
     this.transactions.push(transaction);
     return (nowMs) => {
       transaction.endMs = nowMs;
@@ -88,18 +86,23 @@ export class QueuedRequests {
   }
 
   /** Returns whether enough requests to fill a window have waited at the node at some time since `sinceMs`. */
-  hadQueue(coordinator: string, node: string, work: ReadOrWrite, sinceMs: number, nowMs: number): boolean {
-    const open = this.transactions.filter(
-      (each) => each.coordinator === coordinator && each.sentMs <= sinceMs && sinceMs <= each.endMs,
-    );
-    if (open.reduce((sum, { weight }) => sum + weight, 0) >= BURST_MIN) return true;
+  hadQueue(coordinator: string, node: string, work: ReadOrWrite, sinceMs: number): boolean {
     const link = this.links.get(coordinator, node);
-    return link !== undefined && (link.queuedMs[work] >= sinceMs || hasQueue(link, work, nowMs));
+    return link !== undefined && (link.queuedMs[work] >= sinceMs || hasQueue(link, work, sinceMs));
+  }
+
+  /** Returns whether the transactions that were open at `atMs` had enough keys at the node to fill its window. */
+  hadTransactions(coordinator: string, node: string, atMs: number): boolean {
+    const open = this.transactions.filter(
+      (each) => each.coordinator === coordinator && each.sentMs <= atMs && atMs <= each.endMs,
+    );
+    return open.flatMap(({ owners }) => owners).filter((owner) => owner === node).length >= QUEUE_MIN;
   }
 }
 
-function hasQueue({ sent }: Link, work: ReadOrWrite, nowMs: number): boolean {
-  const isWaiting = (each: Sent): boolean => each.work === work && nowMs - each.sentMs < REMEMBERED_MS[work];
+/** Counts the unanswered requests that were in the window at `sinceMs`, or have been sent since. */
+function hasQueue({ sent }: Link, work: ReadOrWrite, sinceMs: number): boolean {
+  const isWaiting = (each: Sent): boolean => each.work === work && sinceMs - each.sentMs < IN_WINDOW_MS;
   return [...sent.values()].filter(isWaiting).reduce((sum, { weight }) => sum + weight, 0) >= QUEUE_MIN;
 }
 

@@ -91,18 +91,14 @@ export class Calls {
 
   private check(operation: Operation, call: ClientCall): void {
     const { client, step, key } = operation;
-    const { blame, plan } = this.options;
+    const { blame } = this.options;
     const result = responseName(call.response);
     this.tally.countResponse(result);
-    const { shape } = plan;
-    if (
-      result.startsWith('overloaded') &&
-      hasManyRequests(shape) &&
-      hasRoomForHints(shape) &&
-      !this.hadQueueAtOwner(key, call) &&
-      !canFillWindow(plan)
-    )
-      blame('liveness', `${call.coordinator} reported overload with only ${this.inFlight + 1} requests`);
+    if (result.startsWith('overloaded')) {
+      const excuse = this.excuseForOverload(key, call);
+      if (excuse !== undefined) this.tally.countResponse(`429 excused: ${excuse}`);
+      else blame('liveness', `${call.coordinator} reported overload with only ${this.inFlight + 1} requests`);
+    }
     if (IMPOSSIBLE_RESULTS.test(result)) blame('sound', `${key.name}: ${step.verb} ${step.id}: "${result}"`);
     const isRequired = (): boolean => mustSucceed({ ...this.options, key, step, call });
     const { isAnyoneFilling, newest } = this.options.watch.topologies;
@@ -116,21 +112,29 @@ export class Calls {
     this.narrate(operation, `${step.verb} ${step.id}: ${result}`);
   }
 
-  /**
-   * Even a few clients can fill an owner's window (rule 58): with copies that they do not wait for, or with the lost reads of
-   * one wide snapshot. Reads and writes have separate windows. The queue may have emptied just before the response.
-   */
-  private hadQueueAtOwner({ key }: PlanKey, { request, coordinator, ring, sentMs }: ClientCall): boolean {
-    const { queued, story } = this.options;
-    if (ring === undefined) return false;
-    // The count lacks the requests that wait in a frozen bus, and they fill a window too.
-    if (story.world.bus.isFrozen) return true;
+  /** Returns the first reason for which a user would accept a 429. A campaign prints how often each was needed. */
+  private excuseForOverload(
+    { key }: PlanKey,
+    { request, coordinator, ring, sentMs }: ClientCall,
+  ): string | undefined {
+    const { queued, plan } = this.options;
+    if (!hasManyRequests(plan.shape)) return 'few places';
+    const owners = ring === undefined ? [] : ownersIn(ring, key);
     const work = request.kind === 'get' ? 'read' : 'write';
-    return ownersIn(ring, key).some((owner) =>
-      queued.hadQueue(coordinator, owner, work, sentMs, story.world.nowMs),
-    );
+    // Even a few clients can fill a window (rule 58): with copies that they do not wait for, or with requests that are lost.
+    if (owners.some((owner) => queued.hadQueue(coordinator, owner, work, sentMs)))
+      return 'a queue at an owner';
+    if (work === 'write' && !hasRoomForHints(plan.shape)) return 'little room for hints';
+    if (canFillWindow(plan)) return 'large values';
+    // A request with more time outlasts their first messages, which then show as a queue.
+    const isShortWrite = work === 'write' && request.quorum.timeoutMs < SHORT_TIMEOUT_MS;
+    const isBehindBurst =
+      isShortWrite && owners.some((owner) => queued.hadTransactions(coordinator, owner, sentMs));
+    return isBehindBurst ? 'a burst of transactions' : undefined;
   }
 }
+
+const SHORT_TIMEOUT_MS = 300;
 
 /**
  * Returns whether large values can fill the coordinator's limit. Those with lost messages hold it until

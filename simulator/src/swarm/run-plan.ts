@@ -218,7 +218,7 @@ class Run {
         queued.onRequest(message.id, message.kind === 'read' ? 'read' : 'write', frame, world.nowMs);
     };
     observe(requests, onRequest);
-    world.bus.onCutOff = (frame) => void matches(watching(requests, onRequest), frame);
+    world.bus.onStuck = (frame) => void matches(watching(requests, onRequest), frame);
     this.listen(world, watch, transfers, queued);
     this.keys = Array.from({ length: shape.keys }, (_, i) => {
       const name = `key-${i}`;

@@ -50,8 +50,8 @@ export class VirtualBus {
   weather: Weather = NO_FAULTS;
   /** Called for every frame that reaches a pod, before the pod sees it. */
   onDelivery: (frame: Frame) => void = () => undefined;
-  /** Called with each frame that a partition drops. No tap sees those. */
-  onCutOff: (frame: Frame) => void = () => undefined;
+  /** Called with each frame that a partition drops, or that waits in a frozen server. No tap has seen those. */
+  onStuck: (frame: Frame) => void = () => undefined;
   /** Whether to archive a sample of the frames for `replay`. */
   archivesFrames = false;
   private readonly time: VirtualTime;
@@ -98,7 +98,10 @@ export class VirtualBus {
       send: (subject, bytes, token) => {
         if (!endpoint.subscribed || process.isDead) return;
         const { serverBoot } = this;
-        const route = () => this.atServer(serverBoot, () => this.route(endpoint, subject, bytes, token));
+        const route = (): void => {
+          if (this.frozen !== undefined) this.reportHeld(endpoint, subject, bytes);
+          this.atServer(serverBoot, () => this.route(endpoint, subject, bytes, token));
+        };
         this.hop(id, SERVER, route, process.busyForMs);
       },
     };
@@ -169,10 +172,6 @@ export class VirtualBus {
     this.frozen ??= [];
   }
 
-  get isFrozen(): boolean {
-    return this.frozen !== undefined;
-  }
-
   thaw(): void {
     const held = this.frozen ?? [];
     this.frozen = undefined;
@@ -226,13 +225,17 @@ export class VirtualBus {
     else this.frozen.push(work);
   }
 
+  private reportHeld(from: Endpoint, subject: string, bytes: Uint8Array): void {
+    for (const to of this.listeners.get(subject) ?? []) this.onStuck(new Frame(from.id, to.id, bytes));
+  }
+
   private route(from: Endpoint, subject: string, bytes: Uint8Array, token: number): void {
     let hasSubscriber = false;
     for (const to of this.listeners.get(subject) ?? []) {
       if (!to.subscribed) continue;
       hasSubscriber = true;
       const frame = new Frame(from.id, to.id, bytes);
-      if (this.partitions.size > 0 && this.partitions.has(`${from.id}>${to.id}`)) this.onCutOff(frame);
+      if (this.partitions.size > 0 && this.partitions.has(`${from.id}>${to.id}`)) this.onStuck(frame);
       else if (this.taps.length === 0 || this.taps.every((tap) => tap.letsPass(frame))) this.carry(frame);
     }
     if (hasSubscriber) return;

@@ -11,6 +11,7 @@ export interface Responses {
   /** The number of failed tries, by kind of request and code. */
   readonly failures: Readonly<Record<string, number>>;
   readonly medianMs: number;
+  readonly longestMs: number;
 }
 
 /** An application that spreads a mix of requests over all coordinators, and retries as the clients do. */
@@ -77,7 +78,12 @@ export class Load {
     this.story.world.run(ms);
     const sorted = this.durations.toSorted((a, b) => a - b);
     const medianMs = Math.ceil(sorted[sorted.length >> 1] ?? Infinity);
-    return { served: sorted.length, failures: { ...this.failures }, medianMs };
+    return {
+      served: sorted.length,
+      failures: { ...this.failures },
+      medianMs,
+      longestMs: Math.ceil(sorted.at(-1) ?? Infinity),
+    };
   }
 
   private countFailure(name: string): void {

@@ -51,8 +51,8 @@ describe('a load is served again soon after a burst or a stall', () => {
   const drawn = SEEDS.map((seed): [string, Trial] => [`seed ${seed}`, drawTrial(seed)]);
   it.each([...Object.entries(HARD_TRIALS), ...drawn])('%s', (name, trial) => {
     const withinMs = isContended(trial) && !(name in HARD_TRIALS) ? 30_000 : 15_000;
-    const { hasRecovered, periods } = runTrial(trial, withinMs);
-    expect(hasRecovered, JSON.stringify({ trial, periods })).toBe(true);
+    const { hasRecovered, ...seen } = runTrial(trial, withinMs);
+    expect(hasRecovered, JSON.stringify({ trial, ...seen })).toBe(true);
   });
 });
 

@@ -1,6 +1,5 @@
 import { must } from '@circlet/shared/assert.ts';
 import { Prng } from '@circlet/shared/prng.ts';
-import { TIMEOUT_MS_MAX } from '@circlet/shared/protocol/limits.ts';
 import { Story } from '../story.ts';
 import { Load, type Responses } from './load.ts';
 import type { RequestKind } from './requests.ts';
@@ -63,28 +62,27 @@ export function drawTrial(seed: number): Trial {
 
 export interface Recovery {
   readonly hasRecovered: boolean;
+  /** The trial's timeout, or the longer one that these disks need. */
+  readonly timeoutMs: number;
   /** The period before the disturbance, and those after it. */
   readonly periods: readonly Responses[];
 }
 
 /**
- * Disturbs a load of half the peak rate. The other half usually suffices for the calls that 10 s leave over. If the load is not served
- * even without a disturbance, its timeout is too short for these disks, and it gets a longer one.
+ * Disturbs a load of half the peak rate. The other half usually suffices for the calls that 10 s leave over. A user would not
+ * choose a timeout that usual requests nearly use up, so it is at least twice the longest of them. That is settled
+ * before the disturbance, and a trial is never repeated.
  */
 export function runTrial(trial: Trial, withinMs = RECOVERY_MS): Recovery {
   const perSecond = peakRate(trial) / 2;
-  for (let { timeoutMs } = trial; timeoutMs <= TIMEOUT_MS_MAX; timeoutMs *= 2) {
-    const start = (): Load => new Load(clusterOf(trial), trial.kinds, timeoutMs).arrive(perSecond);
-    const load = start();
-    const before = load.observe(PERIOD_MS);
-    if (!isServed(before, timeoutMs / 4)) continue;
-    disturb(load, trial, perSecond);
-    const recovery = recoveryOf(load, before, withinMs);
-    // The undisturbed load must run for longer than the disturbed one, or its own failures would be blamed on the disturbance.
-    const controlMs = 1_000 * trial.seconds + 2 * withinMs;
-    if (recovery.hasRecovered || isServed(start().observe(controlMs), timeoutMs / 4)) return recovery;
-  }
-  throw new Error('half the peak rate is not served with any timeout');
+  const start = (timeoutMs: number): Load =>
+    new Load(clusterOf(trial), trial.kinds, timeoutMs).arrive(perSecond);
+  const usualMs = start(5_000).observe(PERIOD_MS).longestMs;
+  const timeoutMs = Math.max(trial.timeoutMs, 2 * usualMs);
+  const load = start(timeoutMs);
+  const before = load.observe(PERIOD_MS);
+  disturb(load, trial, perSecond);
+  return { ...recoveryOf(load, before, withinMs), timeoutMs };
 }
 
 function disturb(load: Load, { stalled, seconds }: Trial, perSecond: number): void {
@@ -98,7 +96,7 @@ function disturb(load: Load, { stalled, seconds }: Trial, perSecond: number): vo
   for (const pod of stalled) world.thaw(pod);
 }
 
-function recoveryOf(load: Load, before: Responses, withinMs: number): Recovery {
+function recoveryOf(load: Load, before: Responses, withinMs: number): Omit<Recovery, 'timeoutMs'> {
   const periods = [before];
   const isAsBefore = (period: Responses): boolean => isServed(period, 3 * before.medianMs + 50);
   for (let ms = 0; ms <= withinMs; ms += PERIOD_MS) {
