@@ -21,6 +21,25 @@ export const ADMISSION_MUTANTS: readonly Mutant[] = [
     },
   },
   {
+    name: 'quiet-tenants-leave-queues-long',
+    breaks: 'rule 58: a quiet request waits behind a full window of a flood',
+    file: 'coordinator/src/core/admission/quiet-tenants.ts',
+    from: 'this.shortUntilMs = nowMs + HOLD_MS;',
+    to: '',
+    killedBy: {
+      file: FAIRNESS,
+      title: 'a quiet application keeps the queues of a flood short, for as long as it sends',
+    },
+  },
+  {
+    name: 'many-buckets-count-as-quiet',
+    breaks: 'rule 58: a flood over many buckets shortens its own queues',
+    file: 'coordinator/src/core/admission/quiet-tenants.ts',
+    from: 'this.crowdedUntilMs = nowMs + HOLD_MS;',
+    to: 'return false;',
+    killedBy: { file: FAIRNESS, title: 'a flood over many buckets is as fast as one in a single bucket' },
+  },
+  {
     name: 'turns-ignore-weight',
     breaks: 'rule 58: a transaction costs one turn',
     file: 'coordinator/src/core/admission/fair-queue.ts',

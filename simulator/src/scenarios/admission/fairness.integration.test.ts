@@ -4,6 +4,7 @@
 import type { Grant, LockAction, LockResult } from '@circlet/coordinator/core/locks/contract.ts';
 import { describe, expect, it } from 'vitest';
 import { idOf } from '../locks/lock-story.ts';
+import { Machines } from '../slow-nodes/machines.ts';
 import type { Story } from '../story.ts';
 import {
   acquire,
@@ -84,6 +85,38 @@ it('an application keeps its rate of overwrites when it also reads a second buck
   });
   expect(one).toBeGreaterThan(1_300);
   expect(two / one).toBeGreaterThan(0.95);
+});
+
+describe('where CPU is the limit', () => {
+  const machines = () => new Machines({ coordinators: 1, zones: 1 }, { iops: 1e6, syncMs: 0.5, core: 0.5 });
+  const rateOf = (story: Story, ...floods: Application[]) => {
+    story.world.run(1_200);
+    for (const flood of floods) flood.forget();
+    story.world.run(1_000);
+    return floods.reduce((sum, { served }) => sum + served, 0);
+  };
+
+  it('a quiet application keeps the queues of a flood short, for as long as it sends', () => {
+    const story = machines();
+    const quiet = new Application(story, { bucket: 'quiet' }).every(100, put);
+    story.world.run(2_000);
+    const idleMs = quiet.percentileMs(0.5);
+    const flood = new Application(story, { bucket: 'busy' }).flood(256, put);
+    quiet.forget();
+    const beside = rateOf(story, flood);
+    expect(quiet.percentileMs(0.5)).toBeLessThan(5 * idleMs);
+    quiet.stop();
+    expect(beside / rateOf(story, flood)).toSatisfy((share: number) => share > 0.7 && share < 0.98);
+  });
+
+  it('a flood over many buckets is as fast as one in a single bucket', () => {
+    const [one = 0, many = 0] = [1, 256].map((buckets) => {
+      const story = machines();
+      const floods = Array.from({ length: buckets }, (_, i) => new Application(story, { bucket: `${i}` }));
+      return rateOf(story, ...floods.map((each) => each.flood(256 / buckets, put)));
+    });
+    expect(many / one).toBeGreaterThan(0.95);
+  });
 });
 
 describe('beside a flood in another bucket', () => {
