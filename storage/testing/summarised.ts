@@ -37,7 +37,7 @@ export function boot(store: Store, ring = RING, wallMs = 0) {
     build: (rows = 1_000_000) => usage.onTreeRows(trees.build(rows, Number.POSITIVE_INFINITY)),
     write: (keys: readonly Uint8Array[], bytes?: number) =>
       committed(() => keys.forEach((key) => change(key, bytes))),
-    tick: () => committed(() => summary.saveIfDue()),
+    tick: () => committed(() => summary.tick()),
     totals: () => usage.page('', ring, 'a', trees).buckets.map(({ keys, bytes }) => [keys, bytes]),
     areTreesRight: () => trees.isComplete && firstWrongLeaf(store, trees, ring.vnodes) === undefined,
   };

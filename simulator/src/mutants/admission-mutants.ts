@@ -97,7 +97,7 @@ export const ADMISSION_MUTANTS: readonly Mutant[] = [
     name: 'window-is-fixed',
     breaks: 'rule 58: a node gets only a few requests, however slow its disk is',
     file: 'coordinator/src/core/cluster/node-window.ts',
-    from: 'this.rate.completedIn(this.queueMs)',
+    from: 'this.rate.completedIn(queueMs)',
     to: '0',
     killedBy: {
       file: ALONE,
@@ -145,17 +145,17 @@ export const ADMISSION_MUTANTS: readonly Mutant[] = [
     file: 'coordinator/src/core/cluster/node-window.ts',
     from: 'Math.max(QUEUE_MS, neededMs)',
     to: 'Math.max(100 * QUEUE_MS, neededMs)',
-    killedBy: { file: FAIRNESS, title: 'no quiet request fails or queues behind puts' },
+    killedBy: { file: FAIRNESS, title: 'two clients, which are never alone, do not queue behind puts' },
   },
   {
     name: 'queue-lengthens-itself',
     breaks: 'rule 58: a lasting flood passes for a slow network',
     file: 'coordinator/src/core/cluster/node-window.ts',
-    from: 'this.size === this.pendingMin',
-    to: 'this.size >= this.pendingMin',
+    from: '(this.queueMs) === this.pendingMin',
+    to: '(this.queueMs) >= this.pendingMin',
     killedBy: {
       file: FAIRNESS,
-      title: 'a quiet increment stays fast beside a lasting flood over 20 buckets',
+      title: 'the increments of two clients stay fast beside a lasting flood over 20 buckets',
     },
   },
   {
@@ -209,7 +209,7 @@ export const ADMISSION_MUTANTS: readonly Mutant[] = [
     to: 'gate.running >= 0',
     killedBy: {
       file: FAIRNESS,
-      title: 'a quiet put that needs that node is served, although its window stays full',
+      title: 'puts that need that node are served, although its window stays full',
     },
   },
   {

@@ -35,9 +35,24 @@ export const CATCH_UP_MUTANTS: readonly Mutant[] = [
   {
     name: 'refusals-go-unreported',
     breaks: 'rule 60: a node that is full between two ticks does not ask for the writes that it has refused',
-    file: CATCH_UP,
-    from: '  onSkipped(): void {\n    this.hasLostFrames = true;',
-    to: '  onSkipped(): void {',
+    file: 'storage/src/core/replica/replica-server.ts',
+    from: 'this.replicas.rows?.refused();',
+    to: '',
+    killedBy: {
+      file: SCENARIOS,
+      title: 'a node that is full only between two ticks gets the writes that it has refused',
+    },
+  },
+  {
+    name: 'expired-leads-go-unreported',
+    breaks: 'rule 60: a node that was passed over as a lead does not ask for that write',
+    file: 'storage/src/core/replica/replica-server.ts',
+    from: "(message.kind === 'lead' || message.kind === 'merge' || message.kind === 'vote')",
+    to: "(message.kind === 'merge' || message.kind === 'vote')",
+    killedBy: {
+      file: SCENARIOS,
+      title: 'a node gets the write that it was to lead in a pause, although the request has expired',
+    },
   },
   {
     name: 'old-ids-are-stored-again',
@@ -47,7 +62,8 @@ export const CATCH_UP_MUTANTS: readonly Mutant[] = [
     to: '',
     killedBy: {
       file: 'simulator/src/scenarios/reaping/busy-keys.integration.test.ts',
-      title: 'a watch does not read a key over and over whose owner has restarted during a reap round',
+      title:
+        'owners that disagree on the ids of a busy row do not swap their states over and over, and agree in the end',
     },
   },
   {

@@ -283,7 +283,7 @@ export class StorageNode implements Machine<StorageEvent, StorageEffect>, Cycle 
       this.components.intents.sweep();
     }
     this.components.usage?.tick(this);
-    if (this.components.store.hasRoomFor('copies')) this.components.summary?.saveIfDue();
+    this.components.summary?.tick();
     this.components.majorityLoss.tick(this);
     this.components.changes.tick(this);
     if (!splitBrain.isConflicted) this.tickTopology();

@@ -29,6 +29,7 @@ export const FLOODS: Readonly<Record<string, Flood>> = {
   puts: { clients: 256, next: () => ['PUT', `/v1/kv/busy/${newKey()}`, VALUE] },
   batches: { clients: 32, next: () => ['POST', '/v1/batch', bodyOf(puts(256))] },
   listings: { clients: 64, next: () => ['GET', '/v1/kv/busy?limit=1000&values=1'] },
+  'many-buckets': { clients: 256, next: () => ['PUT', `/v1/kv/busy-${randomInt(1_000)}/${newKey()}`, VALUE] },
   'one-counter': { clients: 600, next: () => ['PATCH', '/v1/atomic/busy/counter', bodyOf(INCREMENT)] },
   'one-key': { clients: 600, next: () => ['PUT', '/v1/kv/busy/one?replace=1', VALUE] },
   'one-item': { clients: 600, next: () => ['POST', '/v1/transaction', order()] },

@@ -60,14 +60,15 @@ describe('beside a flood that one slower node cannot follow', () => {
     expect(jobs.counts).toEqual({ ok: 4 * 12 });
   });
 
-  it('a quiet put that needs that node is served, although its window stays full', () => {
+  it('puts that need that node are served, although its window stays full', () => {
     const story = clusterOf((node) => (node === 'n2' ? 200 : 2_000), 1);
     new Application(story, { bucket: 'busy' }).every(3, put);
     story.world.run(2_000);
     const quiet = new Application(story, { bucket: 'quiet' });
-    quiet.send(putWith({ w: 3 }));
-    story.world.run(1_500);
-    expect(quiet.counts).toEqual({ ok: 1 });
+    // The first is alone, and passes the windows anyway.
+    for (let i = 0; i < 2; i++) quiet.send(putWith({ w: 3 }));
+    story.world.run(2_500);
+    expect(quiet.counts).toEqual({ ok: 2 });
   });
 });
 
@@ -141,9 +142,19 @@ describe('beside a flood in another bucket', () => {
     expect({ ...busy.failures, overloaded: 0 }).toEqual({ overloaded: 0 });
   });
 
-  it('a quiet increment stays fast beside a lasting flood over 20 buckets', () => {
+  it('two clients, which are never alone, do not queue behind puts', () => {
     const story = cluster();
-    const quiet = new Application(story, { bucket: 'quiet' }).every(100, increment());
+    const pair = new Application(story, { bucket: 'pair' }).flood(2, put);
+    new Application(story, { bucket: 'busy' }).flood(400, put);
+    story.world.run(2_000);
+    pair.forget();
+    story.world.run(2_000);
+    expect(pair.percentileMs(0.5)).toBeLessThan(150);
+  });
+
+  it('the increments of two clients stay fast beside a lasting flood over 20 buckets', () => {
+    const story = cluster();
+    const quiet = new Application(story, { bucket: 'quiet' }).flood(2, increment());
     story.world.run(1_000);
     for (let i = 0; i < 20; i++) new Application(story, { bucket: `customer ${i}` }).flood(20, put);
     // By then, the coordinator has forgotten the heartbeats of the idle cluster.
@@ -242,9 +253,9 @@ describe('when frames are lost', () => {
     for (let i = 0; i < 2; i++) busy.send(putWith({}, 'v'.repeat(500_000)));
     story.world.run(1_300);
     const other = new Application(story, { bucket: 'other' });
-    other.send(put);
+    for (let i = 0; i < 20; i++) other.send(put);
     story.world.run(200);
-    expect(other.counts).toEqual({ ok: 1 });
+    expect(other.counts).toEqual({ ok: 20 });
   });
 
   it('a large put that waits for a lost frame holds up no other for long', () => {

@@ -218,6 +218,37 @@ it('a node gets the writes that a coordinator has stopped sending to it, althoug
   expect(requests.seen).toBeLessThan(10);
 });
 
+it('a node that is full only between two ticks gets the writes that it has refused', () => {
+  const { world, lacking } = storyWhere((each) => each.leaveRoomFor('n1', 'deletes'));
+  world.run(10);
+  world.leaveRoomFor('n1', 'values');
+  expect(lacking()).toBe(MISSED.length);
+  world.run(5_000);
+  expect(lacking()).toBe(0);
+});
+
+it('a node gets the write that it was to lead in a pause, although the request has expired', () => {
+  const story = new Story({ seed: 1, storage: 3, repair });
+  const { world, A } = story;
+  for (const key of keys(200, 'warm-up')) story.written(story.put('p', 'v', { key }));
+  const held = world.tap({ kind: 'lead', to: A }, 'hold');
+  story.written(story.put('p', 'v', { timeoutMs: 500 }));
+  world.run(1_000);
+  held.release();
+  world.run(5_000);
+  expect(story.holds(A)).toEqual(['v']);
+});
+
+it('a pause of a coordinator makes no node send rows', () => {
+  const { world } = storyWhere(() => undefined);
+  const pushes = world.tap({ kind: 'rowsResponse' }, 'watch');
+  world.freeze('p');
+  world.run(2_600);
+  world.thaw('p');
+  world.run(5_000);
+  expect(pushes.seen).toBe(0);
+});
+
 it('a holder that has restarted still reports its hints as a backlog', () => {
   const story = new Story({ seed: 1, storage: 4, repair });
   const { world, A, D } = story;

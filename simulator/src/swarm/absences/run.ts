@@ -23,6 +23,7 @@ export function runAbsences(original: Plan): Promise<HttpOutcome> {
   return HttpRun.of({ seed: original.seed, shape, network, steps: faults, busyMs }, async (run) => {
     const { story, world } = run.gateways;
     const draw = new Draw(original.seed);
+    const timeoutMs = draw.pick([500, 1_000, 5_000]);
     const written: { readonly key: FullKey; readonly name: string; readonly atMs: number }[] = [];
     const crashes = faults.filter((step) => step.fault === 'crash' && step.pod === 'p');
     const startMs = world.nowMs;
@@ -36,7 +37,7 @@ export function runAbsences(original: Plan): Promise<HttpOutcome> {
       // A coordinator gets requests only once it is ready, and its crash loses the copies that it has yet to send.
       const isNear = ({ atMs: crashMs }: FaultStep): boolean => Math.abs(startMs + crashMs - atMs) < READY_MS;
       if (via !== 'p' || !crashes.some(isNear))
-        write(story, via, key, isAtomic, () => written.push({ key, name, atMs }));
+        write(story, { via, key, isAtomic, timeoutMs }, () => written.push({ key, name, atMs }));
       world.time.after(draw.waitMs(writesPerSecond / 1000), () => writeNext(n + 1));
     };
     writeNext(0);
@@ -56,14 +57,25 @@ export function runAbsences(original: Plan): Promise<HttpOutcome> {
   });
 }
 
-function write(story: Story, via: string, key: FullKey, isAtomic: boolean, onWritten: () => void): void {
+interface Write {
+  readonly via: string;
+  readonly key: FullKey;
+  readonly isAtomic: boolean;
+  readonly timeoutMs: number;
+}
+
+function write(story: Story, { via, key, isAtomic, timeoutMs }: Write, onWritten: () => void): void {
   const { world } = story;
   if (isAtomic) {
     const action = actionOf(world, { kind: 'put', value: 1 }, undefined);
-    world.submitAtomic(via, { key, action, atMs: story.wallMs, timeoutMs: 5_000 }, ({ result }) => {
+    world.submitAtomic(via, { key, action, atMs: story.wallMs, timeoutMs }, ({ result }) => {
       if (result.kind === 'written') onWritten();
     });
   } else {
-    story.put(via, 'v', { key, onResponse: ({ response }) => response?.kind === 'written' && onWritten() });
+    story.put(via, 'v', {
+      key,
+      timeoutMs,
+      onResponse: ({ response }) => response?.kind === 'written' && onWritten(),
+    });
   }
 }

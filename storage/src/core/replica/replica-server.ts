@@ -74,7 +74,11 @@ export class ReplicaServer {
     const reason = this.reasonToRefuse(cycle, from, message);
     if (reason === undefined) this.serve(cycle, from, message);
     else refuse(cycle, from, message, reason);
-    if (reason === 'expired' && (message.kind === 'merge' || message.kind === 'vote'))
+    // A lead that is passed over gets no copy either.
+    if (
+      reason === 'expired' &&
+      (message.kind === 'lead' || message.kind === 'merge' || message.kind === 'vote')
+    )
       this.replicas.rows?.shed(message.key);
   }
 

@@ -59,6 +59,8 @@ const liveValue = optional(struct({ bytes: varint, expiresAtMs: expiry }));
 
 /** What one row write has done to the summary. */
 export const logEntry = struct({
+  /** The time up to which keys had expired from the counts, if it has changed since the entry before. */
+  seconds: optional(varint),
   leaf: varint,
   /** The XOR of the row's old and new hash. It is absent if the old row was corrupt, which makes the leaf stale. */
   difference: optional(hash),

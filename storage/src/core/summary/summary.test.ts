@@ -108,19 +108,37 @@ it('a leaf that the scrub has corrected stays correct', () => {
   expect(boot(store).areTreesRight()).toBe(true);
 });
 
-it('a quiet node with expiring keys needs no recount after a restart', () => {
+it.each([
+  ['live for long', 1_000_000, 40],
+  ['have expired', 60, 0],
+])('a quiet node whose keys %s has its counts at once after 55 minutes away', (_, packedTtl, liveKeys) => {
   const store = new MemoryStore();
   const state = stateOfBytes(10);
-  fill(store, KEYS, { ...state, siblings: state.siblings.map((each) => ({ ...each, expiresAtMs: 1e10 })) });
+  fill(store, KEYS, {
+    ...state,
+    siblings: state.siblings.map((each) => ({ ...each, writtenAtMs: 0, packedTtl })),
+  });
   const node = summarise(store);
-  const at = (minutes: number) => ({ now: { monoMs: 0, wallMs: 60_000 * minutes }, effects: [] });
   for (let minutes = 0; minutes <= 200; minutes++) {
-    node.usage.tick(at(minutes));
+    node.usage.tick({ now: { monoMs: 0, wallMs: 60_000 * minutes }, effects: [] });
     node.tick();
   }
-  const next = boot(store);
-  next.usage.tick(at(201));
-  expect(next.usage.liveKeys).toBe(40);
+  expect(boot(store, RING, 60_000 * 255).usage.liveKeys).toBe(liveKeys);
+});
+
+it('a full store gives up a long log, and saves its summary when it has room again', () => {
+  const store = filled();
+  const node = summarise(store);
+  const hasRoom = vi.spyOn(store, 'hasRoomFor').mockReturnValue(false);
+  for (let second = 0; second < 200; second++) {
+    node.write(KEYS, 1 + (second % 2));
+    node.tick();
+  }
+  expect(store.readLog().length).toBeLessThan(150);
+  expect(boot(store).trees.isComplete).toBe(false);
+  hasRoom.mockRestore();
+  node.tick();
+  expect(boot(store).areTreesRight()).toBe(true);
 });
 
 type Log = ReturnType<MemoryStore['readLog']>;

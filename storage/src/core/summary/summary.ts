@@ -1,5 +1,6 @@
 import { DecodeError, fromLatin1, Reader, Writer } from '@circlet/shared/codec/bytes.ts';
 import { crc32 } from '@circlet/shared/hash/crc32.ts';
+import { EMPTY_HASH } from '@circlet/shared/merkle/hash.ts';
 import type { Ring } from '@circlet/shared/ring/topology.ts';
 import { Trees } from '../anti-entropy/trees.ts';
 import type { Row } from '../store/row.ts';
@@ -31,6 +32,7 @@ export class Summary {
   /** Whether the store has a record that a row write would outdate, because no log continues it. */
   private hasUnloggedRecord: boolean;
   private saves = 0;
+  private loggedSeconds = 0;
   private readonly writer = new Writer();
 
   /** Writes nothing, so that a node with a full disk can start. */
@@ -52,21 +54,40 @@ export class Summary {
 
   /** Applies a row write or deletion of the current cycle. */
   changed(at: Locator, before: Row | undefined, after: Row | undefined): void {
-    this.log(at, this.trees.changed(at, before, after), this.usage.changed(at, before, after));
+    this.log(
+      this.trees.leafOf(at.prefix),
+      this.trees.changed(at, before, after),
+      this.usage.changed(at, before, after),
+    );
   }
 
   /** Applies the overwrite or deletion of a corrupt row. */
   replaced(at: Locator, monoMs: number): void {
     this.trees.replaced(at);
     this.usage.replaced(at, monoMs);
-    this.log(at, undefined, undefined);
+    this.log(this.trees.leafOf(at.prefix), undefined, undefined);
+  }
+
+  /** Runs once a second. */
+  tick(): void {
+    const { store, usage, saved } = this;
+    if (store.hasRoomFor('copies')) {
+      this.saveIfDue();
+      // A start takes a long gap after the last entry for a step of the clock, and counts again.
+      if (usage.hasExpiries && usage.nowSeconds - this.loggedSeconds >= LOG_TIME_SECONDS)
+        this.log(0, EMPTY_HASH, undefined);
+    } else if (saved !== undefined && isLong(saved) && !store.readOnly) {
+      // A save may not fit, and the log would take the space that deletes are meant to free.
+      this.saved = undefined;
+      writeTrees(store, new Uint8Array(0));
+    }
   }
 
   /** Saves the summary if it has changed in a way that the log does not show, or if the log is long. */
   saveIfDue(): void {
     const { store, trees, usage } = this;
     if (!trees.isComplete || !this.isDue) return;
-    const logId = crc32(fromLatin1(`${this.boot} ${++this.saves}`)) >>> 0;
+    const logId = crc32(fromLatin1(`${this.boot} ${trees.vnodes} ${++this.saves}`)) >>> 0;
     const snapshot = usage.snapshot();
     const writer = new Writer();
     writer.u8(SUMMARY_MARK);
@@ -79,13 +100,12 @@ export class Summary {
     writeTrees(store, writer.view());
     this.saved = this.nowSaved(RedoLog.begin(store, logId), writer.size);
     this.hasUnloggedRecord = false;
+    this.loggedSeconds = usage.nowSeconds;
   }
 
   private get isDue(): boolean {
     const { saved } = this;
-    if (saved === undefined || saved.log.bytes > Math.max(LOG_BYTES_MIN, LOG_PER_SUMMARY * saved.bytes))
-      return true;
-    return saved.unlogged !== this.unlogged || this.usage.hasOutrun(saved.seconds);
+    return saved === undefined || isLong(saved) || saved.unlogged !== this.unlogged;
   }
 
   /** Names the state that changes without a row write. */
@@ -95,33 +115,32 @@ export class Summary {
   }
 
   private nowSaved(log: RedoLog, bytes: number): Saved {
-    return { log, bytes, unlogged: this.unlogged, seconds: this.usage.nowSeconds };
+    return { log, bytes, unlogged: this.unlogged };
   }
 
-  private log(at: Locator, difference: LogEntry['difference'], counted: LogEntry['counted']): void {
+  private log(leaf: number, difference: LogEntry['difference'], counted: LogEntry['counted']): void {
     // Neither this release nor another may load a record that lacks the write.
     if (this.hasUnloggedRecord) writeTrees(this.store, new Uint8Array(0));
     this.hasUnloggedRecord = false;
     if (this.saved === undefined) return;
-    const { writer, trees, usage } = this;
+    const { writer, usage } = this;
+    const seconds = usage.nowSeconds === this.loggedSeconds ? undefined : usage.nowSeconds;
+    this.loggedSeconds = usage.nowSeconds;
     writer.reset();
-    logEntry.write(writer, {
-      leaf: trees.leafOf(at.prefix),
-      difference,
-      areCountsKnown: usage.isKnown,
-      counted,
-    });
+    logEntry.write(writer, { seconds, leaf, difference, areCountsKnown: usage.isKnown, counted });
     this.saved.log.append(writer.view());
   }
 }
 
 interface Saved {
   readonly log: RedoLog;
-  /** The size of the record, and the state and the time of the counts when it was written. */
+  /** The size of the record, and the state when it was written. */
   readonly bytes: number;
   readonly unlogged: string;
-  readonly seconds: number;
 }
+
+const isLong = ({ log, bytes }: Saved): boolean =>
+  log.bytes > Math.max(LOG_BYTES_MIN, LOG_PER_SUMMARY * bytes);
 
 interface Recovered {
   readonly trees: Trees;
@@ -144,6 +163,7 @@ function recover(store: Store, record: Uint8Array, ring: Ring): Recovered | unde
       while (block.left > 0) {
         const entry = logEntry.read(block);
         trees.redo(entry.leaf, entry.difference);
+        if (entry.seconds !== undefined) counts?.advance(1000 * entry.seconds);
         areCountsKnown &&= entry.areCountsKnown;
         if (areCountsKnown && entry.counted !== undefined) counts?.replace(entry.counted);
       }
@@ -170,3 +190,4 @@ function restore(store: Store, saved: Omit<SavedSummary, 'logId'>, ring: Ring): 
 /** A longer log makes a start slower, and a shorter one rewrites the summary more often. */
 const LOG_PER_SUMMARY = 2;
 const LOG_BYTES_MIN = 64 * 1024;
+const LOG_TIME_SECONDS = 60;

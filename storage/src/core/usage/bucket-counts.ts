@@ -123,6 +123,16 @@ export class BucketCounts {
     }
   }
 
+  /**
+   * Like {@link advance}, but returns false if the counts can no longer be trusted. A clock that was far behind made short TTLs
+   * look long, and such keys would leave the counts hours late.
+   */
+  advanceUnlessStepped(wallMs: number): boolean {
+    const hasStepped = wallMs - 1000 * this.nowSeconds > CLOCK_STEP_MS;
+    this.advance(wallMs);
+    return !hasStepped || !this.hasSlots;
+  }
+
   /** Returns the counts of the buckets after `name`, in byte order. */
   page(name: string, limit: number): Count[] {
     const page: Count[] = [];
@@ -193,6 +203,8 @@ export class BucketCounts {
 /** The name of the shared count. No bucket has it, and it sorts first, so no page includes it. */
 const OTHERS = '';
 const STEPS_PER_TTL = 32;
+/** A smaller step keeps an expired key in the counts for two more minutes at most. */
+const CLOCK_STEP_MS = 3_600_000;
 const STEP_MAX = 2 ** 30 * 2 * STEPS_PER_TTL;
 
 const roundUp = (seconds: number, step: number): number => Math.ceil(seconds / step) * step;

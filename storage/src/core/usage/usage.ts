@@ -52,8 +52,9 @@ export class Usage {
   constructor(store: Store, ring: Ring, wallMs: number, { counts, withTrees = false }: Start = {}) {
     this.store = store;
     this.generation = ring.topology.generation;
-    this.counts = counts ?? new BucketCounts(wallMs);
-    if (counts === undefined && store.count('rows') > 0)
+    const kept = counts?.advanceUnlessStepped(wallMs) ? counts : undefined;
+    this.counts = kept ?? new BucketCounts(wallMs);
+    if (kept === undefined && store.count('rows') > 0)
       this.progress = { kind: 'counting', withTrees, cursor: undefined };
   }
 
@@ -71,12 +72,8 @@ export class Usage {
     return this.counts.nowSeconds;
   }
 
-  /**
-   * Whether counts that were saved at this time should be saved again. A start replays later writes as of that time, which
-   * makes their TTLs look longer, and it would take a long gap for a step of the clock.
-   */
-  hasOutrun(savedSeconds: number): boolean {
-    return this.counts.hasSlots && 1000 * (this.nowSeconds - savedSeconds) > CLOCK_STEP_MS / 2;
+  get hasExpiries(): boolean {
+    return this.counts.hasSlots;
   }
 
   snapshot(): ReturnType<BucketCounts['snapshot']> | undefined {
@@ -123,9 +120,7 @@ export class Usage {
       this.counts = new BucketCounts(wallMs);
       this.progress = { kind: 'counting', withTrees: false, cursor: undefined };
     }
-    // A clock that was far behind made short TTLs look long, and such keys would leave the counts hours late.
-    if (this.counts.hasSlots && wallMs - this.counts.nowSeconds * 1000 > CLOCK_STEP_MS) this.discard(monoMs);
-    this.counts.advance(wallMs);
+    if (!this.counts.advanceUnlessStepped(wallMs)) this.discard(monoMs);
     // The clock was set back, so keys that have left the counts may be live.
     if (Math.max(0, wallMs) + CLOCK_ERROR_MS < this.counts.nowSeconds * 1000) this.discard(monoMs);
   }
@@ -185,5 +180,3 @@ export const isInternal = (key: FullKey): boolean => key[1] === 0;
 
 /** Corrupt rows come in groups, and one count should follow the repair of them all. */
 const RECOUNT_DELAY_MS = 10_000;
-/** A smaller step keeps an expired key in the counts for two more minutes at most. */
-const CLOCK_STEP_MS = 3_600_000;
