@@ -10,16 +10,16 @@ export class Pool {
   respondedAtMs = Number.NEGATIVE_INFINITY;
   readonly #size: number;
   readonly #waiting = new Set<Waiter>();
-  #inFlight = 0;
+  #taken = 0;
 
   constructor(size: number) {
     this.#size = size;
   }
 
-  /** Runs the exchange once a place is free. */
-  async run<T>(signal: AbortSignal, timeoutMs: number, exchange: () => Promise<T>): Promise<T> {
-    if (this.#inFlight < this.#size) this.#inFlight++;
-    else await this.#wait(signal);
+  /** Runs the exchange once a place is free. It then counts for all its `places`, even beyond the pool's size. */
+  async run<T>(signal: AbortSignal, timeoutMs: number, exchange: () => Promise<T>, places = 1): Promise<T> {
+    if (this.#taken < this.#size) this.#taken += places;
+    else await this.#wait(signal, places);
     const sentAtMs = performance.now();
     try {
       if (signal.aborted) throw new TransportError('aborted', false);
@@ -37,18 +37,21 @@ export class Pool {
         for (const waiter of this.#waiting) waiter(new TransportError(error.message, false, error.silentMs));
       throw error;
     } finally {
-      const [next] = this.#waiting;
-      if (next === undefined) this.#inFlight--;
-      else next();
+      this.#taken -= places;
+      for (const next of this.#waiting) {
+        if (this.#taken >= this.#size) break;
+        next();
+      }
     }
   }
 
-  #wait(signal: AbortSignal): Promise<void> {
+  #wait(signal: AbortSignal, places: number): Promise<void> {
     return new Promise((resolve, reject) => {
       const waiter: Waiter = (error) => {
         this.#waiting.delete(waiter);
-        if (error === undefined) resolve();
-        else reject(error);
+        if (error !== undefined) return reject(error);
+        this.#taken += places;
+        resolve();
       };
       this.#waiting.add(waiter);
       onAbort(signal, () => waiter(new TransportError('aborted', false)));
