@@ -9,6 +9,15 @@ import { KeyvCirclet } from './keyv.ts';
 const { url } = await clusterForFile();
 const client = connect({ url });
 
+it('a store with autoBatch sends concurrent gets as one batch', async () => {
+  const proxy = await proxyTo(url);
+  const store = new KeyvCirclet({ url: proxy.url, bucket: 'keyv-batched', autoBatch: true });
+  await store.set('a', 'tea');
+  proxy.seen.length = 0;
+  expect(await Promise.all([store.get('a'), store.get('b')])).toEqual(['tea', undefined]);
+  expect(proxy.seen.map(({ path }) => path)).toEqual(['/v1/batch']);
+});
+
 it.each([
   ['5', (store: KeyvCirclet, namespace: string) => new Keyv({ store, namespace, throwOnErrors: true })],
   ['6', (store: KeyvCirclet, namespace: string) => new Keyv6({ store, namespace })],

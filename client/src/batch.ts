@@ -6,6 +6,7 @@ import type { Http } from './transport/http.ts';
 import { BATCH_BYTES_MAX, BATCH_OPERATIONS_MAX } from './limits.ts';
 import { keyPath } from './names.ts';
 import { checkedOption, isRecord } from './option-types.ts';
+import { lacksRoom } from './problems.ts';
 import { quorumQuery } from './query.ts';
 import { batchResults } from './responses.ts';
 import { pause } from './transport/retry.ts';
@@ -87,11 +88,6 @@ export async function getAtomicBatch(
     }
   }
   return results;
-}
-
-/** While large responses fill a coordinator's memory, it refuses a batch but serves small gets. */
-function lacksRoom(error: CircletError): boolean {
-  return error.code === 'overloaded' && error.problem?.reason !== 'rate';
 }
 
 /** The tasks of each request. A key appears once in a request, so a retry cannot reorder its operations. */

@@ -46,6 +46,7 @@ const CHECKED_ON_USE: OptionType = ['', () => true];
 const TYPES = {
   atomic: BOOLEAN,
   attempts: ['a number, 1 or more', (value) => isCount(value) || isNumber(value)],
+  autoBatch: BOOLEAN,
   baseDelayMs: DURATION,
   body: ['a string or a Uint8Array', (value) => isString(value) || isBytes(value)],
   contentType: STRING,

@@ -36,6 +36,7 @@ export const CONNECT: readonly OptionName[] = [
   'retry',
   'numberWrites',
   'maxConnections',
+  'autoBatch',
   'traceparent',
   'fetch',
   'transport',

@@ -72,6 +72,11 @@ export function saysNoValue(problem: unknown): boolean {
   );
 }
 
+/** While large responses fill a coordinator's memory, it refuses a batch but serves small gets. */
+export function lacksRoom(error: CircletError): boolean {
+  return error.code === 'overloaded' && error.problem?.reason !== 'rate';
+}
+
 /** A 4xx means that the write was not applied. A 5xx without an outcome may come from a proxy, which cannot know. */
 function outcomeOf(stated: unknown, status: number): Outcome {
   if (stated === 'none' || stated === 'unknown') return stated;

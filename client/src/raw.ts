@@ -186,6 +186,7 @@ export function rawClient(http: Http, defaults: CallOptions): InnerRawClient {
         neverHedges: identity.idempotencyKey === undefined && !isRenewal,
         hasReceipt: options.atomic && identity.idempotencyKey !== undefined,
         replaces: options.replace && identity.idempotencyKey !== undefined,
+        mayJoinBatch: true,
       };
       return await http.send(call, options);
     } finally {
@@ -201,7 +202,7 @@ export function rawClient(http: Http, defaults: CallOptions): InnerRawClient {
       'circlet-context': options.context,
       'if-none-match': ifNoneMatch,
     };
-    return read(path, options, { headers, mayBeMissing: true });
+    return read(path, options, { headers, mayBeMissing: true, mayJoinBatch: true });
   };
 
   const get: RawClient['get'] = async (bucket, key, options = {}) =>
@@ -267,6 +268,7 @@ export function rawClient(http: Http, defaults: CallOptions): InnerRawClient {
         idempotent: true,
         neverHedges: true,
         mayBeMissing: true,
+        mayJoinBatch: true,
       };
       return touchResult(await http.send(call, options));
     },

@@ -214,15 +214,20 @@ function embeddedResult(response: Head, json: wire.BatchResult, hasValue: boolea
   };
 }
 
+/** The results of a batch of `count` operations, as the coordinator sent them. */
+export function batchJson(response: TransportResponse, count: number): readonly unknown[] {
+  const { results } = jsonOf(response, { results: [{ ...RESULT, status: 'number' }] }) as wire.BatchAnswer;
+  if (results.length === count) return results;
+  throw unexpected(response, { fault: `${results.length} results for ${count} operations` });
+}
+
 /** `isWrite` has an entry for each operation of the request. */
 export function batchResults(
   response: TransportResponse,
   isWrite: readonly boolean[],
 ): (ReadResult | CircletError)[] {
   try {
-    const { results } = jsonOf(response, { results: [{ ...RESULT, status: 'number' }] }) as wire.BatchAnswer;
-    if (results.length !== isWrite.length)
-      throw unexpected(response, { fault: `${results.length} results for ${isWrite.length} operations` });
+    const results = batchJson(response, isWrite.length) as readonly wire.BatchResult[];
     return results.map((json, at) => {
       const isGet = isWrite[at] === false;
       if (json.status < 400) return embeddedResult(response, json, isGet);

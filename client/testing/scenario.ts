@@ -158,6 +158,20 @@ export async function run({
   circlet.close();
   seen['watch'] = { changes, mirrored: [...mirror], ended: [mirror.closed, (await waiting).done] };
 
+  const requests: string[] = [];
+  const batching = connect({
+    url,
+    autoBatch: true,
+    fetch: (address, init) => {
+      requests.push(new URL(address).pathname);
+      return fetch(address, init);
+    },
+  });
+  const handles = [batching.bucket(`${bucket}-batched`), batching.atomic(`${bucket}-batched`)];
+  await Promise.all(handles.map((handle) => handle.set('k', 'Zürich 🏔')));
+  requests.length = 0;
+  seen['batched'] = { values: await Promise.all(handles.map((handle) => handle.get('k'))), requests };
+
   const dead = await failureOf(connect({ url: deadUrl, retry: false }).raw.put(bucket, 'private-key', 'v'));
   seen['dead'] = { code: dead.code, namesKey: dead.message.includes('private-key') };
   return seen;

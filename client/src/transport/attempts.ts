@@ -10,6 +10,7 @@ export interface Attempt {
   readonly coordinator: Coordinator;
   /** Fires when the call no longer needs this attempt. */
   readonly controller: AbortController;
+  readonly isFirst: boolean;
   /** Another attempt at this write may have been applied, or may still be. */
   readonly isRetry: boolean;
   /** The attempt follows a failure, while an earlier one is still in flight. */
@@ -119,7 +120,17 @@ export class Attempts {
     };
     const isSideRetry = !isHedge && this.#inFlight.size > 0;
     const beganMs = performance.now();
-    const attempt = { coordinator, controller, isRetry, isSideRetry, beganMs, isSent: false, onSend };
+    const isFirst = this.#count === 0;
+    const attempt = {
+      coordinator,
+      controller,
+      isFirst,
+      isRetry,
+      isSideRetry,
+      beganMs,
+      isSent: false,
+      onSend,
+    };
     this.#count++;
     if (isHedge) this.#spared++;
     this.#inFlight.add(attempt);

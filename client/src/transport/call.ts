@@ -26,6 +26,8 @@ export interface Call {
   readonly waitsMs?: number;
   /** A 404 is a result, not an error. */
   readonly mayBeMissing?: boolean;
+  /** The request is for one key, and only the client reads its response, so `autoBatch` may put it in a batch. */
+  readonly mayJoinBatch?: boolean;
 }
 
 /** The options that the client's own layers add to those of a caller. */
