@@ -52,6 +52,13 @@ const PATIENT = { testTimeout: 180_000, hookTimeout: 60_000, expect: { poll: { t
 const QUICK = { ...PATIENT, testTimeout: 600_000, setupFiles: [...SETUP, 'tools/testing/no-real-parts.ts'] };
 const NOT_QUICK = [...exclude, '**/*.{smoke,integration,cluster,long,waiting,release}.test.ts'];
 
+/** These create no client, or set `autoBatch` themselves. */
+const WITHOUT_AUTO_BATCH = [
+  'client/src/auto-batch/**',
+  'client/src/{examples.integration,final-refusal,json,types}.test.ts',
+  'client/src/**/{digits,event-stream,turns,waiting-room}.test.ts',
+];
+
 /** A file's name chooses its project, and tools/scripts/test.ts says which command runs which. */
 const PROJECTS = {
   unit: { include: ['**/*.test.ts'], exclude: [...NOT_QUICK, ...ISOLATED], ...SHARED, ...QUICK },
@@ -67,6 +74,13 @@ const PROJECTS = {
     include: ISOLATED.map((pattern) => pattern.replace('*.test', '*.integration.test')),
     exclude,
     ...PATIENT,
+  },
+  // The client must behave the same with `autoBatch`. These tests run a second time, with that option as the default.
+  'auto-batch': {
+    include: ['{client/src,adapters}/**/*.test.ts'],
+    exclude: [...exclude, '**/*.long.test.ts', ...WITHOUT_AUTO_BATCH],
+    ...PATIENT,
+    setupFiles: [...SETUP, 'client/testing/with-auto-batch.ts'],
   },
   cluster: { include: ['**/*.cluster.test.ts'], exclude, ...ONE_BY_ONE },
   long: {

@@ -171,7 +171,7 @@ describe('deadlineMs', () => {
   });
 
   it("one deadline covers a call's turn, its read, its change and its write", async () => {
-    const { client } = clientOf([() => ({ afterMs: 200 })], { deadlineMs: 60_000 });
+    const { client } = clientOf([() => ({ afterMs: 200 })], { deadlineMs: 60_000, autoBatch: false });
     const values = client.bucket('b', { deadlineMs: 300 });
     const calls = [
       values.set('k', 1),
@@ -213,21 +213,23 @@ describe('deadlineMs', () => {
 describe('the pool of connections', () => {
   it('1,000 simultaneous calls use 64 connections to each URL', async () => {
     const slow: Script = () => ({ afterMs: 200 });
-    const { keys, open, sent } = clientOf([slow, slow]);
+    const { keys, open, sent } = clientOf([slow, slow], { autoBatch: false });
     await timed(Promise.all(range(1_000).map((i) => keys.get(`k${i}`))));
     expect(open.most).toBe(128);
     expect(sent).toHaveLength(1_000);
   });
 
   it('calls that wait for a connection to a frozen coordinator fail with the first timeout, unsent', async () => {
-    const { keys } = clientOf([frozen], { retry: false, maxConnections: 1 });
+    const { keys } = clientOf([frozen], { retry: false, maxConnections: 1, autoBatch: false });
     const { result, ms } = await timed(Promise.all(range(3).map((i) => failureOf(keys.set(`k${i}`, 1)))));
     expect(ms).toBe(7_000);
     expect(result.map(({ outcome }) => outcome)).toEqual(['unknown', 'none', 'none']);
   });
 
   it('a lock is renewed while other calls take all connections', async () => {
-    const { keys } = clientOf([({ method }) => ({ afterMs: method === 'GET' ? 4_000 : 1 })]);
+    const { keys } = clientOf([({ method }) => ({ afterMs: method === 'GET' ? 4_000 : 1 })], {
+      autoBatch: false,
+    });
     const work = () => Promise.all(range(200).map((i) => keys.get(`k${i}`)));
     expect((await timed(keys.withLock('lock', work, { ttlSeconds: 1 }))).result).toHaveLength(200);
   });

@@ -10,7 +10,7 @@ const tier = first === '--long' || first === '--integration' ? first : 'quick';
 const filters = tier === 'quick' ? process.argv.slice(2) : rest;
 
 const QUICK = ['unit', 'isolated', 'smoke'];
-const INTEGRATION = ['integration', 'integration-isolated'];
+const INTEGRATION = ['integration', 'integration-isolated', 'auto-batch'];
 
 /**
  * The long tests that `.ci/run` includes (`--ci`), and `npm run verify` therefore leaves out (`--except-ci`): browsers, other

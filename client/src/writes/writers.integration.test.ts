@@ -45,7 +45,7 @@ describe('sequence numbers', () => {
     const keys = ['a', 'b', 'c', 'd'];
     const rewrite = async (rounds: number) => {
       for (let round = 0; round < rounds; round++) {
-        const numbers = connect({ url, transport }).bucket<number>(name);
+        const numbers = connect({ url, transport, autoBatch: false }).bucket<number>(name);
         await Promise.all(keys.map((key) => numbers.update(key, (n = 0) => n + 1)));
       }
       return (await connect({ url }).raw.get(name, 'a')).context?.length ?? 0;
