@@ -452,12 +452,14 @@ export function conforms(engine: Engine): void {
   it('the blocks of the redo log follow commits and rollbacks, also that of the first block', () => {
     const store = create();
     store.begin();
-    store.writeLog(0, bytes('never committed'));
+    store.writeLog(0, () => bytes('never committed'));
     store.rollback();
     expect(store.readLog()).toEqual([]);
     const full = new Uint8Array(LOG_BLOCK_BYTES).fill(7);
-    inTransaction(store, () => [full, full, full].forEach((block, index) => store.writeLog(index, block)));
-    inTransaction(store, () => ['a', 'ab'].forEach((each) => store.writeLog(1, bytes(each))));
+    inTransaction(store, () =>
+      [full, full, full].forEach((block, index) => store.writeLog(index, () => block)),
+    );
+    inTransaction(store, () => ['a', 'ab'].forEach((each) => store.writeLog(1, () => bytes(each))));
     expect(store.readLog()).toEqual([full, bytes('ab'), full]);
   });
 

@@ -6,7 +6,7 @@ import { VICTIM } from './runner/background.ts';
 import { BenchCluster } from './runner/cluster.ts';
 import { residentMiB } from './runner/cpu.ts';
 import { againstOption, checkoutsOf, positive } from './runner/flags.ts';
-import { measureAndPrint } from './runner/load.ts';
+import { measureAll, measureAndPrint } from './runner/load.ts';
 import { bytesOfStoreIn } from './runner/node-stores.ts';
 import { print } from './runner/report.ts';
 import { inTurn, runRounds } from './runner/rounds.ts';
@@ -16,11 +16,11 @@ type Options = Record<'mib' | 'cacheMib' | 'clients' | 'operations' | 'rounds', 
   against?: string;
 };
 
-/** Large values fill a store quickly. SQLite gives each such row most of a page. */
-const FILLED = { valueBytes: 3_000, storedBytes: 4_200 };
+/** Large values fill a store quickly, and leave few gaps, so that new keys split pages as they do among small values. */
+const FILLED = { valueBytes: 60_000, storedBytes: 61_500 };
 const VALUE = Buffer.alloc(256, 8);
 
-/** Server CPU for new keys and for gets, in stores that fit into the cache of a production pod. */
+/** Server CPU for new keys and for gets of them, in stores that fit into the cache of a production pod. */
 export const preset = new Command('bench:new-keys')
   .option('--mib <n>', 'size of each store', positive, 325)
   .option(
@@ -48,15 +48,23 @@ export const preset = new Command('bench:new-keys')
       const cluster = running.use(
         await BenchCluster.start(clients, { root, envOfRole: { storage, coordinator: {} } }),
       );
-      await cluster.fill(keys, FILLED.valueBytes);
+      // SQLite caches the pages of large values only when it writes them, so copying rows into the files would not do.
+      const large = Buffer.alloc(FILLED.valueBytes, 7);
+      await measureAll({ clients, operations: keys, run: (client, n) => cluster.put(client, n, large) });
       const bytes = bytesOfStoreIn(join(cluster.local.layout.shape.dataDir, VICTIM));
       print(`${name}: each store has ${keys} keys in ${Math.round(bytes / 2 ** 20)} MiB`);
       sides.push({ name, cluster });
     }
-    let nextKey = keys;
+    const added = new Map<BenchCluster, number>();
+    const nextKey = (cluster: BenchCluster): number => {
+      const count = added.get(cluster) ?? 0;
+      added.set(cluster, count + 1);
+      return keys + count;
+    };
     const kinds = {
-      'new key': (cluster: BenchCluster, client: number) => cluster.put(client, nextKey++, VALUE),
-      get: (cluster: BenchCluster, client: number) => cluster.get(client, randomInt(keys)),
+      'new key': (cluster: BenchCluster, client: number) => cluster.put(client, nextKey(cluster), VALUE),
+      get: (cluster: BenchCluster, client: number) =>
+        cluster.get(client, keys + randomInt(added.get(cluster) ?? 1)),
     };
     const results = await runRounds(
       options.rounds,

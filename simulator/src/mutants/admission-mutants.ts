@@ -5,6 +5,7 @@ const FAIR_QUEUE = 'coordinator/src/core/admission/fair-queue.test.ts';
 const DISPATCHER = 'coordinator/src/core/admission/dispatcher.test.ts';
 const CAPACITY = 'coordinator/src/core/admission/capacity.test.ts';
 const WINDOW = 'coordinator/src/core/cluster/node-window.test.ts';
+const QUIET = 'coordinator/src/core/admission/quiet-tenants.test.ts';
 const ALONE = 'simulator/src/scenarios/admission/alone.long.test.ts';
 
 /** Bugs that let one application slow another, or that slow an application which is alone. */
@@ -24,8 +25,8 @@ export const ADMISSION_MUTANTS: readonly Mutant[] = [
     name: 'quiet-tenants-leave-queues-long',
     breaks: 'rule 58: a quiet request waits behind a full window of a flood',
     file: 'coordinator/src/core/admission/quiet-tenants.ts',
-    from: 'this.shortUntilMs = nowMs + HOLD_MS;',
-    to: '',
+    from: 'this.shortUntilMs = this.cycle.nowMs + HOLD_MS;',
+    to: ';',
     killedBy: {
       file: FAIRNESS,
       title: 'a quiet application keeps the queues of a flood short, for as long as it sends',
@@ -37,7 +38,15 @@ export const ADMISSION_MUTANTS: readonly Mutant[] = [
     file: 'coordinator/src/core/admission/quiet-tenants.ts',
     from: 'this.crowdedUntilMs = nowMs + HOLD_MS;',
     to: 'return false;',
-    killedBy: { file: FAIRNESS, title: 'a flood over many buckets is as fast as one in a single bucket' },
+    killedBy: { file: QUIET, title: 'a flood over many buckets does not shorten the queues' },
+  },
+  {
+    name: 'bursts-count-as-quiet',
+    breaks: 'rule 58: a flood whose responses leave together shortens its own queues',
+    file: 'coordinator/src/core/admission/quiet-tenants.ts',
+    from: '<= FOLLOWERS_MAX',
+    to: '<= 100 * FOLLOWERS_MAX',
+    killedBy: { file: QUIET, title: 'the first request of a burst does not shorten the queues' },
   },
   {
     name: 'turns-ignore-weight',

@@ -248,8 +248,8 @@ export class RocksStore implements Store {
     this.commits.onMetaWrite(name, value);
   }
 
-  writeLog(index: number, block: Uint8Array): void {
-    this.commits.logBlocks.set(index, block);
+  writeLog(index: number, encode: () => Uint8Array): void {
+    this.commits.logBlocks.set(index, encode);
   }
 
   readLog(): readonly Uint8Array[] {

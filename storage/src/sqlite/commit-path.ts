@@ -143,9 +143,9 @@ export class CommitPath {
     if (MIRRORED_RECORDS.includes(name)) this.mirror?.put(name, value);
   }
 
-  writeLog(index: number, block: Uint8Array): void {
+  writeLog(index: number, encode: () => Uint8Array): void {
     this.begin();
-    this.log.pending.set(index, block);
+    this.log.pending.set(index, encode);
   }
 
   readLog(): readonly (Uint8Array | 'corrupt')[] {

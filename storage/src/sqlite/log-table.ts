@@ -1,7 +1,9 @@
 import type { DatabaseSync, StatementSync } from 'node:sqlite';
+import { crc32 } from 'node:zlib';
 import { LOG_BLOCK_BYTES } from '../core/store/store.ts';
-import { verifyChecksum, withChecksum } from './integrity/checksum.ts';
+import { verifyChecksum } from './integrity/checksum.ts';
 
+const CHECKSUM_BYTES = 4;
 const LENGTH_BYTES = 2;
 
 /**
@@ -11,9 +13,10 @@ const LENGTH_BYTES = 2;
 export class LogTable {
   private readonly database: DatabaseSync;
   private statement: StatementSync | undefined;
-  /** The blocks of the open transaction. Many row writes replace the same one, so they are written just before the commit. */
-  readonly pending = new Map<number, Uint8Array>();
-  private readonly padded = Buffer.alloc(LENGTH_BYTES + LOG_BLOCK_BYTES);
+  /** The blocks of the open transaction, which are written just before the commit. */
+  readonly pending = new Map<number, () => Uint8Array>();
+  private readonly record = Buffer.alloc(CHECKSUM_BYTES + LENGTH_BYTES + LOG_BLOCK_BYTES);
+  private readonly padded = this.record.subarray(CHECKSUM_BYTES);
 
   constructor(database: DatabaseSync) {
     this.database = database;
@@ -32,13 +35,15 @@ export class LogTable {
   }
 
   flush(): void {
-    const { pending, padded } = this;
+    const { pending, record, padded } = this;
     if (pending.size === 0) return;
     this.statement ??= this.create();
-    for (const [index, block] of pending) {
+    for (const [index, encode] of pending) {
+      const block = encode();
       padded.writeUInt16BE(block.length);
-      padded.fill(0, LENGTH_BYTES).set(block, LENGTH_BYTES);
-      this.statement.run(index, withChecksum(padded));
+      padded.set(block, LENGTH_BYTES);
+      record.writeUInt32BE(crc32(padded));
+      this.statement.run(index, record);
     }
     pending.clear();
   }

@@ -326,8 +326,8 @@ export class SqliteStore implements Store {
     this.bytesWritten += 2 * value.length;
   }
 
-  writeLog(index: number, block: Uint8Array): void {
-    this.commits.writeLog(index, block);
+  writeLog(index: number, encode: () => Uint8Array): void {
+    this.commits.writeLog(index, encode);
   }
 
   readLog(): readonly (Uint8Array | 'corrupt')[] {

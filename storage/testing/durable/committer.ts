@@ -99,7 +99,7 @@ if (import.meta.main) {
     for (let i = Number(first); i < Number(first) + Number(count); i++) {
       store.begin();
       store.put('rows', locatorOf(i), valueOf(i));
-      store.writeLog(0, valueOf(i).subarray(0, 100));
+      store.writeLog(0, () => valueOf(i).subarray(0, 100));
       await commit(store, sync);
       writeSync(1, `acked ${i}\n`);
       await afterWrite(i);

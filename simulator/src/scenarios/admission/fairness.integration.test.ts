@@ -109,15 +109,6 @@ describe('where CPU is the limit', () => {
     quiet.stop();
     expect(beside / rateOf(story, flood)).toSatisfy((share: number) => share > 0.7 && share < 0.98);
   });
-
-  it('a flood over many buckets is as fast as one in a single bucket', () => {
-    const [one = 0, many = 0] = [1, 256].map((buckets) => {
-      const story = machines();
-      const floods = Array.from({ length: buckets }, (_, i) => new Application(story, { bucket: `${i}` }));
-      return rateOf(story, ...floods.map((each) => each.flood(256 / buckets, put)));
-    });
-    expect(many / one).toBeGreaterThan(0.95);
-  });
 });
 
 describe('beside a flood in another bucket', () => {

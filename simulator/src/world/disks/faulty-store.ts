@@ -208,8 +208,8 @@ export class FaultyStore implements Store {
     this.engine.writeMeta(name, value);
   }
 
-  writeLog(index: number, block: Uint8Array): void {
-    this.engine.writeLog(index, block);
+  writeLog(index: number, encode: () => Uint8Array): void {
+    this.engine.writeLog(index, encode);
   }
 
   readLog(): readonly (Uint8Array | 'corrupt')[] {

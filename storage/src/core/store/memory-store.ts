@@ -152,9 +152,9 @@ export class MemoryStore implements Store {
     this.undo.push(() => (before === undefined ? this.meta.delete(name) : this.meta.set(name, before)));
   }
 
-  writeLog(index: number, block: Uint8Array): void {
+  writeLog(index: number, encode: () => Uint8Array): void {
     const before = this.log[index];
-    this.log[index] = copyOf(block);
+    this.log[index] = copyOf(encode());
     this.undo.push(() => (before === undefined ? this.log.pop() : (this.log[index] = before)));
   }
 

@@ -75,10 +75,11 @@ export interface Store {
   readDerived(name: string): Uint8Array | undefined;
   writeMeta(name: MetaName, value: Uint8Array): void;
   /**
-   * Replaces a block of the redo log (`summary/redo-log.ts`), or adds the next one. The store keeps the array, which has at
-   * most {@link LOG_BLOCK_BYTES}. Like a row, a block does not make its commit sync at once.
+   * Replaces a block of the redo log (`summary/redo-log.ts`), or adds the next one. Many row writes replace the same block, so the
+   * store may call `encode` as late as the commit. It returns at most {@link LOG_BLOCK_BYTES}. Like a row, a block does not make its
+   * commit sync at once.
    */
-  writeLog(index: number, block: Uint8Array): void;
+  writeLog(index: number, encode: () => Uint8Array): void;
   /** Returns the committed blocks in the order of their indexes. */
   readLog(): readonly (Uint8Array | 'corrupt')[];
 

@@ -1,6 +1,5 @@
 import {
   binary,
-  bool,
   id,
   type Infer,
   list,
@@ -13,7 +12,7 @@ import {
 import type { Words128 } from '@circlet/shared/hash/md5.ts';
 import { LEAVES } from '@circlet/shared/merkle/tree.ts';
 import { VNODES_MAX } from '@circlet/shared/ring/position.ts';
-import { snapshotSchema } from '../usage/bucket-counts.ts';
+import { type CountChange, snapshotSchema } from '../usage/bucket-counts.ts';
 
 /** The bytes of `fullHash`, without the cost of a string. */
 const hash: Schema<Words128> = {
@@ -32,8 +31,17 @@ const swapBytes = (word: number): number =>
 
 const LEAVES_MAX = VNODES_MAX * LEAVES;
 
+const savedLeaf: Schema<{ readonly at: number; readonly hash: Words128 }> = {
+  write: (writer, each) => {
+    writer.varint(each.at);
+    hash.write(writer, each.hash);
+  },
+  read: (reader) => ({ at: reader.varint(), hash: hash.read(reader) }),
+  layout: 'leaf',
+};
+
 /** The leaves that are not empty. `at` counts them across the whole ring. */
-export const savedTrees = struct({ vnodes: varint, leaves: list(struct({ at: varint, hash }), LEAVES_MAX) });
+export const savedTrees = struct({ vnodes: varint, leaves: list(savedLeaf, LEAVES_MAX) });
 
 /**
  * Begins a saved summary. Releases up to 0.6.0 would not write its log. They read this as a number of vnodes that no ring
@@ -57,15 +65,41 @@ const expiry: Schema<number> = {
 };
 const liveValue = optional(struct({ bytes: varint, expiresAtMs: expiry }));
 
+const countChange = optional(struct({ bucket: binary(255), old: liveValue, next: liveValue }));
+
 /** What one row write has done to the summary. */
-export const logEntry = struct({
+export interface LogEntry {
   /** The time up to which keys had expired from the counts, if it has changed since the entry before. */
-  seconds: optional(varint),
-  leaf: varint,
+  readonly seconds: number | undefined;
+  readonly leaf: number;
   /** The XOR of the row's old and new hash. It is absent if the old row was corrupt, which makes the leaf stale. */
-  difference: optional(hash),
+  readonly difference: Words128 | undefined;
   /** False if the node was counting its keys, so that `counted` may lack this write. */
-  areCountsKnown: bool,
-  counted: optional(struct({ bucket: binary(255), old: liveValue, next: liveValue })),
-});
-export type LogEntry = Infer<typeof logEntry>;
+  readonly areCountsKnown: boolean;
+  readonly counted: CountChange | undefined;
+}
+
+const HAS = { seconds: 1, difference: 2, knownCounts: 4 } as const;
+
+/** Every row write encodes one, and a `struct` would take twice as long. */
+export const logEntry: Schema<LogEntry> = {
+  write: (writer, { seconds, leaf, difference, areCountsKnown, counted }) => {
+    const flags = (seconds === undefined ? 0 : HAS.seconds) | (difference === undefined ? 0 : HAS.difference);
+    writer.u8(flags | (areCountsKnown ? HAS.knownCounts : 0));
+    if (seconds !== undefined) writer.varint(seconds);
+    writer.varint(leaf);
+    if (difference !== undefined) hash.write(writer, difference);
+    countChange.write(writer, counted);
+  },
+  read: (reader) => {
+    const flags = reader.u8();
+    return {
+      seconds: flags & HAS.seconds ? reader.varint() : undefined,
+      leaf: reader.varint(),
+      difference: flags & HAS.difference ? hash.read(reader) : undefined,
+      areCountsKnown: (flags & HAS.knownCounts) !== 0,
+      counted: countChange.read(reader),
+    };
+  },
+  layout: 'logEntry',
+};

@@ -1,8 +1,9 @@
 import { Reader, Writer } from '@circlet/shared/codec/bytes.ts';
 import { optional, struct, u32, varint } from '@circlet/shared/codec/schema.ts';
 import { LOG_BLOCK_BYTES, type RowCount, type Store } from '../store/store.ts';
+import { type LogEntry, logEntry } from './formats.ts';
 
-/** `rowCount` is the store's count after the block's last entry, if it has to count its rows by reading them. */
+/** `rowCount` is the store's count when the block was written, if it has to count its rows by reading them. */
 const head = struct({ id: u32, index: varint, rowCount: optional(struct({ rows: varint, to: varint })) });
 const HEAD_BYTES_MAX = 32;
 
@@ -34,7 +35,7 @@ export class RedoLog {
   /** Begins a log in the open transaction. Its empty first block proves that the store has not lost the log. */
   static begin(store: Store, id: number): RedoLog {
     const log = new RedoLog(store, id, 0);
-    log.writeBlock();
+    store.writeLog(0, log.encodeBlock);
     return log;
   }
 
@@ -63,20 +64,25 @@ export class RedoLog {
     return this.index * LOG_BLOCK_BYTES;
   }
 
-  /** Call it after the row write that the entry describes. An entry must fit into a block. */
-  append(entry: Uint8Array): void {
-    if (HEAD_BYTES_MAX + this.entries.size + entry.length > LOG_BLOCK_BYTES) {
-      this.index++;
-      this.entries.reset();
+  /** An entry must fit into a block. */
+  append(entry: LogEntry): void {
+    const { entries } = this;
+    const before = entries.size;
+    logEntry.write(entries, entry);
+    if (HEAD_BYTES_MAX + entries.size > LOG_BLOCK_BYTES) {
+      entries.truncate(before);
+      const full = this.encodeBlock();
+      this.store.writeLog(this.index++, () => full);
+      entries.reset();
+      logEntry.write(entries, entry);
     }
-    this.entries.bytes(entry);
-    this.writeBlock();
+    this.store.writeLog(this.index, this.encodeBlock);
   }
 
-  private writeBlock(): void {
+  private readonly encodeBlock = (): Uint8Array => {
     const { store, id, index } = this;
     this.head.reset();
     head.write(this.head, { id, index, rowCount: store.rowCount });
-    store.writeLog(index, this.head.finishWith(this.entries.view()));
-  }
+    return this.head.finishWith(this.entries.view());
+  };
 }

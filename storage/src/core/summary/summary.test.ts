@@ -116,7 +116,7 @@ it.each([
   const state = stateOfBytes(10);
   fill(store, KEYS, {
     ...state,
-    siblings: state.siblings.map((each) => ({ ...each, writtenAtMs: 0, packedTtl })),
+    siblings: state.siblings.map((each) => ({ ...each, writtenAtMs: 0, packedTtl: packedTtl as never })),
   });
   const node = summarise(store);
   for (let minutes = 0; minutes <= 200; minutes++) {

@@ -33,7 +33,6 @@ export class Summary {
   private hasUnloggedRecord: boolean;
   private saves = 0;
   private loggedSeconds = 0;
-  private readonly writer = new Writer();
 
   /** Writes nothing, so that a node with a full disk can start. */
   constructor(store: Store, ring: Ring, boot: string, wallMs: number) {
@@ -89,7 +88,7 @@ export class Summary {
     if (!trees.isComplete || !this.isDue) return;
     const logId = crc32(fromLatin1(`${this.boot} ${trees.vnodes} ${++this.saves}`)) >>> 0;
     const snapshot = usage.snapshot();
-    const writer = new Writer();
+    const writer = new Writer(this.saved?.bytes);
     writer.u8(SUMMARY_MARK);
     savedSummary.write(writer, {
       logId,
@@ -123,12 +122,10 @@ export class Summary {
     if (this.hasUnloggedRecord) writeTrees(this.store, new Uint8Array(0));
     this.hasUnloggedRecord = false;
     if (this.saved === undefined) return;
-    const { writer, usage } = this;
+    const { usage } = this;
     const seconds = usage.nowSeconds === this.loggedSeconds ? undefined : usage.nowSeconds;
     this.loggedSeconds = usage.nowSeconds;
-    writer.reset();
-    logEntry.write(writer, { seconds, leaf, difference, areCountsKnown: usage.isKnown, counted });
-    this.saved.log.append(writer.view());
+    this.saved.log.append({ seconds, leaf, difference, areCountsKnown: usage.isKnown, counted });
   }
 }
 
@@ -188,6 +185,6 @@ function restore(store: Store, saved: Omit<SavedSummary, 'logId'>, ring: Ring): 
 }
 
 /** A longer log makes a start slower, and a shorter one rewrites the summary more often. */
-const LOG_PER_SUMMARY = 2;
+const LOG_PER_SUMMARY = 4;
 const LOG_BYTES_MIN = 64 * 1024;
 const LOG_TIME_SECONDS = 60;

@@ -1,0 +1,45 @@
+// @rule 58
+
+import { must } from '@circlet/shared/assert.ts';
+import { expect, it } from 'vitest';
+import type { Cycle } from '../cycle.ts';
+import { Admission } from './admission.ts';
+import { QuietTenants } from './quiet-tenants.ts';
+
+function setUp() {
+  const [cycle, admission] = [{ nowMs: 0 }, new Admission()];
+  const quiet = new QuietTenants(cycle as Cycle, admission.places);
+  let ids = 0;
+  const send = (bucket: string) => {
+    const request = { tenant: { caller: '', bucket }, places: 1, isForRegistry: false };
+    const ticket = must(admission.admit(++ids, request), 'there is no limit');
+    return { hasPassed: quiet.tryPass(ticket, 1), end: () => admission.release(ticket.id) };
+  };
+  return { cycle, quiet, send };
+}
+
+it('a lone request passes, and keeps the queues short for half a second', () => {
+  const { cycle, quiet, send } = setUp();
+  const lone = send('quiet');
+  lone.end();
+  cycle.nowMs = 499;
+  expect([lone.hasPassed, quiet.needShortQueues]).toEqual([true, true]);
+  cycle.nowMs = 500;
+  expect(quiet.needShortQueues).toBe(false);
+});
+
+it('the first request of a burst does not shorten the queues', () => {
+  const { quiet, send } = setUp();
+  const burst = Array.from({ length: 16 }, () => send('busy'));
+  for (const { end } of burst) end();
+  expect(burst.filter(({ hasPassed }) => hasPassed)).toHaveLength(1);
+  expect(quiet.needShortQueues).toBe(false);
+});
+
+it('a flood over many buckets does not shorten the queues', () => {
+  const { quiet, send } = setUp();
+  const flood = Array.from({ length: 16 }, (_, i) => send(`bucket ${i}`));
+  for (const { end } of flood) end();
+  expect(flood.filter(({ hasPassed }) => hasPassed)).toHaveLength(8);
+  expect(quiet.needShortQueues).toBe(false);
+});
