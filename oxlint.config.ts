@@ -212,12 +212,18 @@ export default defineConfig({
     ]),
     { files: ['storage/src/engines/**/*.ts'], rules: forbidImports(NO_POD, ...ladder('storage')) },
     {
-      files: [
-        'storage/src/sqlite/**/*.ts',
-        // Node has no file lock but SQLite's.
-        'storage/src/engines/durable/store-lock.ts',
-      ],
+      files: ['storage/src/sqlite/**/*.ts'],
       rules: allowEnginesAndForbid(NO_ROCKSDB, NO_POD, ...ladder('storage')),
+    },
+    // Node has no file lock but that of its module `node:sqlite`.
+    {
+      files: ['storage/src/engines/durable/store-lock.ts'],
+      rules: allowEnginesAndForbid(
+        { ...NO_SQLITE, regex: '/sqlite/' },
+        NO_ROCKSDB,
+        NO_POD,
+        ...ladder('storage'),
+      ),
     },
     {
       files: ['storage/src/rocksdb/**/*.ts'],

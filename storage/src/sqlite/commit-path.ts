@@ -4,6 +4,7 @@ import { CheckpointSchedule } from './checkpoint-schedule.ts';
 import { StoreDamaged, StoreUnusable } from '../engines/errors.ts';
 import { asFailedSync, asStoreError, isDiskFull } from './errors.ts';
 import type { FileSize } from './file-size.ts';
+import { DeferredSync } from '../engines/durable/deferred-sync.ts';
 import { MetaMirror, mirrorPathOf } from '../engines/durable/meta-mirror.ts';
 import { walPathOf, WalWatermark } from './integrity/wal-watermark.ts';
 import { LogTable } from './log-table.ts';
@@ -45,10 +46,11 @@ export class CommitPath {
   /** The WAL was found truncated, and no committed record in the store says so yet. */
   private isTruncationUnrecorded: boolean;
   private inTransaction = false;
-  /** The prefixes of the entries that the transaction wrote, or undefined if it wrote anything else too. */
-  private written: number[] | undefined;
-  /** Whether the last commit was left unsynced, and no sync has ended since. */
-  private isUnsynced = false;
+  private readonly syncs = new DeferredSync({
+    sync: () => this.walSync?.blocking(),
+    syncInBackground: (done) => this.walSync?.inBackground(done),
+    afterSync: () => this.afterSync(),
+  });
 
   /**
    * Returns whether the WAL lost commits. Throws {@link StoreDamaged} if that happened during a checkpoint.
@@ -107,9 +109,8 @@ export class CommitPath {
     return this.inTransaction;
   }
 
-  /** Whether recent syncs took so long that reads should not wait for them. */
   get isDiskSlow(): boolean {
-    return this.walSync?.isSlow === true;
+    return this.syncs.isDiskSlow;
   }
 
   get mayHaveLostCommits(): boolean {
@@ -155,18 +156,17 @@ export class CommitPath {
   /** Call it before writing or deleting the row or hint at `prefix`. */
   beforeWrite(prefix: number): void {
     this.begin();
-    this.written?.push(prefix);
+    this.syncs.onEntryWritten(prefix);
   }
 
   /** Call it before any other write. The commit is then always synced at once. */
   ensureTransaction(): void {
     this.begin();
-    this.written = undefined;
+    this.syncs.onOtherWrite();
   }
 
   private begin(): void {
     if (this.inTransaction) return;
-    this.written = [];
     this.statementBegin.run();
     this.inTransaction = true;
     if (!this.isTruncationUnrecorded) return;
@@ -181,7 +181,7 @@ export class CommitPath {
   commit(): void {
     if (!this.inTransaction) return;
     this.commitToWal();
-    this.sync();
+    this.syncNow();
   }
 
   /**
@@ -190,18 +190,11 @@ export class CommitPath {
    */
   commitUnsynced(): UnsyncedCommit | undefined {
     if (!this.inTransaction) return undefined;
-    const { written, walSync } = this;
     const hasGrown = this.commitToWal();
-    if (!hasGrown || written === undefined || walSync === undefined) {
-      this.sync();
-      return undefined;
-    }
-    this.isUnsynced = true;
-    return {
-      prefixes: written,
-      sync: () => this.sync(),
-      syncInBackground: (done) => walSync.inBackground((error) => done(this.afterBackgroundSync(error))),
-    };
+    const unsynced = this.syncs.onCommit();
+    if (hasGrown && unsynced !== undefined) return unsynced;
+    this.syncs.sync();
+    return undefined;
   }
 
   /** Returns whether the commit is known to have added frames to the WAL. */
@@ -228,24 +221,10 @@ export class CommitPath {
     }
   }
 
-  /** Makes all commits durable. */
-  private sync(): void {
-    this.isUnsynced = false;
-    this.walSync?.blocking();
-    this.afterSync();
-  }
-
-  /** Returns the error, if the sync or the work after it failed. */
-  private afterBackgroundSync(syncError: unknown): unknown {
-    // A blocking sync may have done the work meanwhile.
-    const isDue = this.isUnsynced && syncError === undefined;
-    this.isUnsynced = false;
-    try {
-      if (isDue) this.afterSync();
-      return syncError;
-    } catch (error) {
-      return error;
-    }
+  /** Makes the commit that has just reached the WAL durable, and any before it. */
+  private syncNow(): void {
+    this.syncs.onCommit();
+    this.syncs.sync();
   }
 
   private afterSync(): void {
@@ -266,6 +245,7 @@ export class CommitPath {
     if (!this.inTransaction) return;
     this.mirror?.undo();
     this.log.rolledBack();
+    this.syncs.onRollback();
     if (this.database.isTransaction) this.statementRollback.run();
     this.inTransaction = false;
   }
@@ -278,7 +258,7 @@ export class CommitPath {
       this.watermark?.beforeCommit();
       const result = size.shrink();
       if (result === 'moved') this.findCommit();
-      if (result !== undefined) this.sync();
+      if (result !== undefined) this.syncNow();
       if (result === 'checkpointDue') this.watermark?.checkpoint();
     } catch (error) {
       // Vacuuming writes to the WAL and the watermark, either of which can fail on a full disk.
@@ -297,7 +277,7 @@ export class CommitPath {
   /** Moves every commit into the database file, if there is room. Must not be called inside a commit group. */
   checkpoint(truncates = false): boolean {
     try {
-      if (this.isUnsynced) this.sync();
+      this.syncs.sync();
       if (this.isWatermarkEvidence || this.watermark?.checkpoint() !== true) return false;
       if (truncates) this.database.exec('PRAGMA wal_checkpoint(TRUNCATE)');
       return true;
@@ -310,7 +290,7 @@ export class CommitPath {
   /** Checkpoints the WAL and closes the database. */
   close(): void {
     try {
-      if (this.isUnsynced) this.sync();
+      this.syncs.sync();
       if (!this.isWatermarkEvidence) this.watermark?.checkpoint();
     } catch (error) {
       // On a full disk, leave the checkpoint to the next boot.
@@ -324,6 +304,7 @@ export class CommitPath {
 
   /** Closes every file but the database, and writes nothing. */
   closeSideFiles(): void {
+    this.syncs.close();
     this.walSync?.close();
     this.watermark?.close();
     this.mirror?.close();

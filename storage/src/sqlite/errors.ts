@@ -77,7 +77,7 @@ export function isFatalStoreError(error: unknown): boolean {
   );
 }
 
-export function isBusy(error: unknown): boolean {
+function isBusy(error: unknown): boolean {
   return primaryCode(error) === SQLITE_BUSY;
 }
 

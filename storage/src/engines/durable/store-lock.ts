@@ -1,6 +1,5 @@
 import { DatabaseSync } from 'node:sqlite';
-import { isBusy, toOpenError } from '../../sqlite/errors.ts';
-import { StoreDamaged, StoreUnusable } from '../errors.ts';
+import { StoreUnusable } from '../errors.ts';
 import type { StoreFiles } from './durable-engine.ts';
 import { ensureWritable, lockPathOf } from './store-access.ts';
 import { readThrough } from './unreadable-files.ts';
@@ -25,16 +24,30 @@ export class StoreLock {
       file.exec('PRAGMA journal_mode = MEMORY; BEGIN EXCLUSIVE');
     } catch (error) {
       file?.close();
-      if (!isBusy(error)) readThrough(lockPathOf(path), Number.POSITIVE_INFINITY);
-      const refusal = toOpenError(path, error);
-      // Damage to the lock file says nothing about the store, which must not be quarantined for it.
-      throw refusal instanceof StoreDamaged
-        ? new StoreUnusable(`${lockPathOf(path)} is damaged. It holds no data, so delete it`)
-        : refusal;
+      throw refusalOf(path, error);
     }
   }
 
   release(): void {
     this.file.close();
   }
+}
+
+const BUSY = 5;
+/** SQLite's codes for a generic error, a corrupt file, a file that is no database, and one that ends too early. */
+const DAMAGE = { primary: [1, 11, 26], extended: 522 };
+
+function refusalOf(path: string, error: unknown): unknown {
+  const { errcode = 0, message } = error as Error & { readonly errcode?: number };
+  const code = errcode & 0xff;
+  const refusal = (reason: string): Error => new StoreUnusable(reason, { cause: error });
+  if (code === BUSY)
+    return refusal(
+      `${path}: another process has this store open; every storage node needs its own data directory`,
+    );
+  readThrough(lockPathOf(path), Number.POSITIVE_INFINITY);
+  // Damage to the lock file says nothing about the store, which must not be quarantined for it.
+  if (DAMAGE.primary.includes(code) || errcode === DAMAGE.extended)
+    return refusal(`${lockPathOf(path)} is damaged. It holds no data, so delete it`);
+  return code === 0 ? error : refusal(`${path}: SQLite says "${message}"`);
 }
