@@ -10,8 +10,8 @@ function setUp() {
   const [cycle, admission] = [{ nowMs: 0 }, new Admission()];
   const quiet = new QuietTenants(cycle as Cycle, admission.places);
   let ids = 0;
-  const send = (bucket: string) => {
-    const request = { tenant: { caller: '', bucket }, places: 1, isForRegistry: false };
+  const send = (bucket: string, caller = '') => {
+    const request = { tenant: { caller, bucket }, places: 1, isForRegistry: false };
     const ticket = must(admission.admit(++ids, request), 'there is no limit');
     return { hasPassed: quiet.tryPass(ticket, 1), end: () => admission.release(ticket.id) };
   };
@@ -42,4 +42,17 @@ it('a flood over many buckets does not shorten the queues', () => {
   for (const { end } of flood) end();
   expect(flood.filter(({ hasPassed }) => hasPassed)).toHaveLength(8);
   expect(quiet.needShortQueues).toBe(false);
+});
+
+it.each([
+  ['a rarely used bucket of a busy token', 'app', 'rare', 'app'],
+  ['the renewal of a lock', '', 'busy', '\0'],
+  ['a bucket that was busy a moment ago', '', 'busy', ''],
+])('%s passes, but does not shorten the queues', (_, floodsAs, bucket, caller) => {
+  const { cycle, quiet, send } = setUp();
+  for (const { end } of Array.from({ length: 16 }, () => send('busy', floodsAs))) end();
+  cycle.nowMs = 600;
+  const lone = send(bucket, caller);
+  lone.end();
+  expect([lone.hasPassed, quiet.needShortQueues]).toEqual([true, false]);
 });

@@ -1,14 +1,17 @@
 import type { Cycle } from '../cycle.ts';
 import type { Ticket } from './admission.ts';
 import type { Capacity } from './capacity.ts';
+import { isOfLockOwners, type Tenant } from './tenant.ts';
 
 /** So few that they make no queue, and that a flood over many buckets gains nothing. */
 const RUNNING_MAX = 8;
 const WEIGHT_MAX = 8;
-/** A tenant that has sent more requests while its lone one ran was beginning a burst. */
-const FOLLOWERS_MAX = 3;
+/** An application with more places than this is busy. */
+const PLACES_MAX = 4;
 /** An application that sends two requests a second finds the queues short each time. */
 const HOLD_MS = 500;
+/** A flood over many buckets renews this all the time, whereas a few lone requests that coincide do not. */
+const CROWDED_MS = 100;
 
 /**
  * Keeps a quiet application fast beside a flood (rule 58).
@@ -20,6 +23,8 @@ const HOLD_MS = 500;
 export class QuietTenants {
   private readonly cycle: Cycle;
   private readonly places: Capacity;
+  /** The applications that were busy in this period of {@link HOLD_MS}, and in the one before. */
+  private busy = { now: new Set<string>(), before: new Set<string>(), sinceMs: 0 };
   private running = 0;
   private shortUntilMs = Number.NEGATIVE_INFINITY;
   private crowdedUntilMs = Number.NEGATIVE_INFINITY;
@@ -31,10 +36,14 @@ export class QuietTenants {
 
   /** Returns whether the request may pass the windows. */
   tryPass(ticket: Ticket, weight: number): boolean {
-    if (weight > WEIGHT_MAX || this.places.of(ticket.tenant) > ticket.places) return false;
+    const { tenant } = ticket;
+    const held = this.places.of(tenant);
+    if ((tenant.caller === '' ? held : this.places.ofCaller(tenant)) > PLACES_MAX)
+      this.recentlyBusy().now.add(applicationOf(tenant));
+    if (weight > WEIGHT_MAX || held > ticket.places) return false;
     const { nowMs } = this.cycle;
     // So many lone requests are themselves a flood, and short queues would slow it for nobody's benefit.
-    if (this.running >= RUNNING_MAX) this.crowdedUntilMs = nowMs + HOLD_MS;
+    if (this.running >= RUNNING_MAX) this.crowdedUntilMs = nowMs + CROWDED_MS;
     if (nowMs < this.crowdedUntilMs) return false;
     this.running++;
     ticket.onRelease.push(() => this.onEnded(ticket));
@@ -50,9 +59,26 @@ export class QuietTenants {
     return this.running === 0;
   }
 
-  /** A flood whose responses leave together has nothing in flight for a moment too. Only the end of a request tells the two apart. */
+  /**
+   * A flood must not shorten its own queues. It too has a lone request now and then: the first of a burst, one for a rarely used
+   * bucket, or the renewal of a lock. Only the end of a request shows whether a burst has followed it.
+   */
   private onEnded({ tenant }: Ticket): void {
     this.running--;
-    if (this.places.of(tenant) <= FOLLOWERS_MAX) this.shortUntilMs = this.cycle.nowMs + HOLD_MS;
+    const { now, before } = this.recentlyBusy();
+    const application = applicationOf(tenant);
+    const isQuiet = !now.has(application) && !before.has(application) && !isOfLockOwners(tenant);
+    if (isQuiet) this.shortUntilMs = this.cycle.nowMs + HOLD_MS;
+  }
+
+  private recentlyBusy(): QuietTenants['busy'] {
+    const { nowMs } = this.cycle;
+    const { now, sinceMs } = this.busy;
+    if (nowMs - sinceMs >= HOLD_MS)
+      this.busy = { now: new Set(), before: nowMs - sinceMs < 2 * HOLD_MS ? now : new Set(), sinceMs: nowMs };
+    return this.busy;
   }
 }
+
+/** Without tokens, only its bucket tells an application from another. */
+const applicationOf = ({ caller, bucket }: Tenant): string => caller || bucket;

@@ -28,3 +28,5 @@ export function isSameTenant(a: Tenant, b: Tenant): boolean {
 export function forLockOwners({ caller, bucket }: Tenant): Tenant {
   return { caller: `${caller}\0`, bucket };
 }
+
+export const isOfLockOwners = ({ caller }: Tenant): boolean => caller.endsWith('\0');
