@@ -91,7 +91,7 @@ it('every repository path in a comment or string exists, in full or as a suffix'
 it.each([
   ['rule', protocolRules().map(({ number }) => number)],
   ['invariant', invariantNumbers()],
-])('every %s that is cited by number is in the protocol page', (word, numbers) => {
+])('every %s that is cited by number is in the protocol', (word, numbers) => {
   const citation = new RegExp(String.raw`\b${word}s? (\d+(?:(?:,| and| to|, and) \d+)*)`, 'gi');
   const cited = [...sources, ...pages].flatMap((file) => {
     // A citation can wrap onto the next line of a comment.

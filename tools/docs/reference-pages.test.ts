@@ -3,7 +3,7 @@ import { join } from 'node:path';
 import { expect, it } from 'vitest';
 import { CONFIGURATION_PAGE, configurationPage } from './configuration.ts';
 import { METRICS_PAGE, metricsPage } from './metrics.ts';
-import { protocolRules } from './protocol-page.ts';
+import { indexedRules, protocolRules } from './protocol-page.ts';
 import { ruleTags, testMapPage } from './test-map.ts';
 
 const ROOT = join(import.meta.dirname, '../..');
@@ -26,7 +26,15 @@ it('docs/reference/metrics.md is up to date (npm run docs:metrics)', () => {
 
 it('the test map (npm run docs:test-map) links a tagged test under its rule', () => {
   const [, rule32 = ''] = testMapPage().split(/^## \[3[23]\. /m);
+  expect(rule32).toContain('](protocol-membership.md#32-members-hold-their-data-for-a-cluster-backup)');
   expect(rule32).toContain('(../../storage/src/core/backup/backup-barrier.test.ts)');
+});
+
+it('the index of the protocol links every rule, and the numbers have no gap or duplicate', () => {
+  const rules = protocolRules();
+  expect(indexedRules()).toEqual(rules);
+  // Markdown numbers the index by position.
+  expect(rules.map(({ number }) => number)).toEqual(rules.map((_, i) => i + 1));
 });
 
 it('every rule of the protocol has a tagged test, and every tag names a rule', () => {

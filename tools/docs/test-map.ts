@@ -1,7 +1,7 @@
 /** `npm run docs:test-map` generates the map from protocol rules to tests, from the tests' `@rule` comments. */
 import { readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { anchorOf, protocolRules, type Rule } from './protocol-page.ts';
+import { protocolRules, type Rule } from './protocol-page.ts';
 import { repositoryFiles, ROOT } from './repository-files.ts';
 
 /** Git ignores it, because it only repeats the comments. */
@@ -37,14 +37,13 @@ ${sections.join('\n\n')}
 `;
 }
 
-function sectionOf({ number, title }: Rule, tags: readonly RuleTag[]): string {
-  const heading = `${number}. ${title}`;
+function sectionOf({ number, title, link }: Rule, tags: readonly RuleTag[]): string {
   const byFile = Map.groupBy(
     tags.filter(({ rule }) => rule === number),
     ({ file }) => file,
   );
   const items = Array.from(byFile, ([file, { length }]) => `- [${file}](../../${file}) (${length})`);
-  return [`## [${heading}](protocol.md#${anchorOf(heading)})`, '', ...items].join('\n');
+  return [`## [${number}. ${title}](${link})`, '', ...items].join('\n');
 }
 
 if (import.meta.main) {
