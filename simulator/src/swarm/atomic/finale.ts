@@ -41,6 +41,8 @@ export class AtomicFinale {
       this.expect(ledger, this.perform(key, 'get'));
       // These checks do not depend on the faults, so one key in every third seed is enough.
       if (key > 0 || this.options.plan.seed % 3 !== 1) return;
+      // A key can leave a slow lead at any moment, which costs a claim and an actor.
+      if (this.options.plan.shape.slowPart !== undefined) return;
       this.checkOneClaim(ledger, key);
       this.checkRowSize(ledger, key);
     });
@@ -53,7 +55,6 @@ export class AtomicFinale {
     // The faults can have left coordinators that take different nodes for slow, and so choose different leads.
     const isAnySlow = () =>
       world.coordinators.some((via) => world.coordinator(via).members.some(({ isSlow }) => isSlow));
-    if (plan.shape.slowPart !== undefined) return;
     if (world.until(() => !isAnySlow(), 15_000) === undefined)
       blame('I16', 'a node stays slow in a calm cluster');
     const before = watch.atomic.ballotsOf(ledger);
