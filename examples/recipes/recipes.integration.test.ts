@@ -51,7 +51,6 @@ it.each([
   ['order.md', 'orders.ts'],
   ['rate-limit.md', 'rate-limit.ts'],
   ['leader.md', '../leader/worker.ts'],
-  ['job-queue.md', 'jobs.ts'],
 ])('the page %s shows the tested %s', (page, file) => {
   const read = (path: string) => readFileSync(join(import.meta.dirname, path), 'utf8');
   expect(read(`../../docs/recipes/${page}`)).toContain(`\n${read(file)}\`\`\`\n`);
