@@ -104,7 +104,7 @@ export interface AppOptions {
  *
  *    mount.ts                     routing, tracing, authentication, error responses
  *    kv/objects.ts                validation of the key, query, headers and body
- *    service/objects/             the write's kind and id, and the context token
+ *    service/object-service.ts    the write's kind and id, and the context token
  *    service/port.ts              the state machine, which contacts the replicas
  *
  * For an atomic key, atomic/atomic.ts and service/atomic-service.ts take the two middle places.

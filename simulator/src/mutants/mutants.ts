@@ -1509,7 +1509,7 @@ export const MUTANTS: readonly Mutant[] = [
   {
     name: 'bucket-ttl-ignored',
     breaks: 'rule 23: a put does not get the TTL of its bucket',
-    file: 'coordinator/src/service/objects/write.ts',
+    file: 'coordinator/src/service/object-service.ts',
     from: 'ttlSeconds ?? write.defaultTtlSeconds',
     to: 'ttlSeconds ?? 0',
   },

@@ -55,7 +55,7 @@ export class ChangeEvents {
     }
     const { reconcile } = buckets.cachedRulesFor(key) ?? (await buckets.rulesFor(key, 'read'));
     const bytesMax = batchBytesMax(reconcile);
-    const shown = await service.resultOfRead({ key, bytesMax, reconcile }, result.read, 'get');
+    const shown = await service.resultOfRead({ key, bytesMax, reconcile }, result.read);
     if (shown.kind === 'failed') throw new Refused(shown.problem);
     const { status, token } = shown.representation;
     return status === 404 ? { status, context: token } : { ...valueJson(shown.representation), status };
