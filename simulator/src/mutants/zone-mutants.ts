@@ -1,7 +1,7 @@
 import type { Mutant } from './mutant.ts';
 
 const OUTAGES = 'simulator/src/scenarios/zones/outages.test.ts';
-const HINT_HOLDERS = 'coordinator/src/core/read/hint-holders.ts';
+const HINT_HOLDERS = 'coordinator/src/core/read/queries.ts';
 
 /** Savings of messages that go too far. */
 export const ZONE_MUTANTS: readonly Mutant[] = [

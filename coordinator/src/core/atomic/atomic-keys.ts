@@ -11,11 +11,10 @@ import type { Operations } from '../rpc/operations.ts';
 import type { Cycle } from '../cycle.ts';
 import { commandOf } from './command.ts';
 import type { AtomicAction, AtomicResult, AtomicWriteAction } from './contract.ts';
-import { clockFor } from './expiry-clock.ts';
 import { Lanes } from './lanes.ts';
 import { Registers } from './registers.ts';
 import { type RegisterRead, resultOfRead, resultOfVerdict, type Voted, withoutOutcome } from './results.ts';
-import { lastStartOf, type Scope } from './scope.ts';
+import { clockFor, lastStartOf, type Scope } from './scope.ts';
 import { Settler } from './settler.ts';
 
 /** A result for which a majority has answered, and what the key held then. */

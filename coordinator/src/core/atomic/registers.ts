@@ -15,10 +15,9 @@ import type { StepLabel } from '../rpc/report.ts';
 import type { Cycle } from '../cycle.ts';
 import { commandOf, isRead } from './command.ts';
 import { ConsensusRun, type ConsensusEnv } from './consensus-run.ts';
-import { clockFor } from './expiry-clock.ts';
 import { KnownLeads } from './known-leads.ts';
 import { decodeVerdict, type RegisterRead, type Voted } from './results.ts';
-import type { Scope } from './scope.ts';
+import { clockFor, type Scope } from './scope.ts';
 
 export interface ProposeOptions {
   /** For reports: which step of a transaction this is. */

@@ -1,4 +1,5 @@
 import { TIMEOUT_MS_DEFAULT } from '@circlet/shared/protocol/limits.ts';
+import type { Ring } from '@circlet/shared/ring/topology.ts';
 import type { Origin } from '../request/origin.ts';
 
 /** What all operations of one request for atomic keys share. */
@@ -27,4 +28,12 @@ export function settlingScope(nowMs: number): Scope {
 /** Returns when a request stops waiting for others. One that went on later might run into its deadline with an unknown outcome. */
 export function lastStartOf({ deadlineMs, timeoutMs }: Scope): number {
   return deadlineMs - timeoutMs / 5;
+}
+
+/**
+ * Returns the time by which a request judges expiry. It is no earlier than the time by which the last reap round
+ * removed expired values, because an owner that kept such a value must not show it to a slow clock (rule 30).
+ */
+export function clockFor({ topology }: Ring, atMs: number): number {
+  return Math.max(atMs, topology.reaped?.expiredMs ?? 0);
 }

@@ -4,7 +4,6 @@ import type { Quorum } from '../client.ts';
 import type { Operation, OperationEnv } from '../rpc/operation.ts';
 import { isDueForRecall } from '../rpc/owner-wait.ts';
 import type { ReadOptions } from './contract.ts';
-import { hintHolders, likelyHolders } from './hint-holders.ts';
 import { NO_SPARES, planRead } from './read-plan.ts';
 import type { Contact, Replies } from './replies.ts';
 
@@ -264,4 +263,33 @@ export class Queries {
     const contact = this.replies.contactOf(name);
     return this.escalatedMs === undefined && (contact === undefined || contact.open > 0);
   }
+}
+
+/**
+ * Returns the members that hold hints for the owners, according to the owners' replies (`named`) or their own
+ * heartbeats, unless those hints are all for other vnodes (rule 7). A holder may have become an owner since.
+ */
+function hintHolders(env: OperationEnv, vnode: number, named: readonly string[]): readonly string[] {
+  // A transition replica is normally not read, but it may hold a hint from its time as a fallback.
+  const { owners, fallbacks, transitionReplicas } = env.preferences(vnode);
+  const holdsHints = (name: string | undefined): name is string =>
+    name !== undefined &&
+    (named.includes(name) ||
+      env.node(name).status.lastReport?.hintsHeld.some(({ target }) => owners.includes(target)) === true);
+  const holders = [...owners, ...fallbacks, ...transitionReplicas].filter(holdsHints);
+  if (holders.length === 0) return holders;
+  const likely = likelyHolders(env, vnode);
+  return holders.filter(
+    (name) => env.node(name).status.hintedVnodes?.has(vnode) !== false || likely.includes(name),
+  );
+}
+
+/**
+ * Returns the fallbacks that get new hints, now or once they are all back. Hint offers and heartbeats reveal a hint
+ * only up to a second later.
+ */
+function likelyHolders(env: OperationEnv, vnode: number): readonly string[] {
+  const { owners, fallbacks } = env.preferences(vnode);
+  const writable = fallbacks.filter((name) => env.node(name).isWritable(env.nowMs));
+  return [...fallbacks.slice(0, owners.length), ...writable.slice(0, owners.length)];
 }

@@ -5,7 +5,7 @@ import type { FullKey } from '@circlet/shared/ring/key.ts';
 import { positionOf, vnodeOf } from '@circlet/shared/ring/position.ts';
 import type { Quorum } from '../client.ts';
 import type { OperationEnv, Operation } from '../rpc/operation.ts';
-import { mergeRequests } from '../rpc/merge-requests.ts';
+import { mergeRequests } from '../rpc/request-message.ts';
 import type { Replies } from './replies.ts';
 
 interface RepairOptions {

@@ -1,10 +1,9 @@
-import { type Context, contextOf, isAtLeast } from '@circlet/shared/causality/context.ts';
+import { type Context, contextOf, isAtLeast, issuedIn } from '@circlet/shared/causality/context.ts';
 import { hasExpired } from '@circlet/shared/causality/expiry.ts';
 import type { KeyState } from '@circlet/shared/causality/key-state.ts';
 import { positionOf, vnodeOf } from '@circlet/shared/ring/position.ts';
 import type { Ring } from '@circlet/shared/ring/topology.ts';
 import type { Failure, Quorum, ReadResult } from '../client.ts';
-import { issuedIn } from '../request/issued-context.ts';
 import {
   ownersAwaited,
   quorumFor,

@@ -5,6 +5,7 @@ import {
   contextWith,
   delta,
   emptyContext,
+  issuedIn,
   singleAttemptWrites,
 } from '@circlet/shared/causality/context.ts';
 import { compareDots, type Dot } from '@circlet/shared/causality/dot.ts';
@@ -21,7 +22,6 @@ import { equalBytes } from '@circlet/shared/codec/bytes.ts';
 import type { MessageOf } from '@circlet/shared/protocol/message.ts';
 import type { Ring } from '@circlet/shared/ring/topology.ts';
 import type { NewWrite, ReadResult } from '../client.ts';
-import { issuedIn } from '../request/issued-context.ts';
 import { type StateReply, statePartsOf } from '../rpc/operation.ts';
 import { dotsOfSuccessor } from './attempts.ts';
 import type { WriteOptions, Written } from './contract.ts';

@@ -25,7 +25,6 @@ import { atomicJson } from '../atomic/atomic-key-space.ts';
 import { checkKindOfKey, conditionOf, reasonOfMalformed, writeAtomic } from '../atomic/batch-operation.ts';
 import { weightOfBytes } from '../../core/admission/costs.ts';
 import { demandOfOperation } from '../demands.ts';
-import { nonEmptyContext } from '../parse/empty-context.ts';
 import { isJsonObject, jsonBody } from '../parse/json-body.ts';
 import { EncodedItem, listReply } from './json-list.ts';
 import { atomicKeyOf, bucketOf, keyOfText } from '../parse/key-path.ts';
@@ -36,7 +35,13 @@ import {
   batchBytesMax,
   type HttpLimits,
 } from '../../service/limits.ts';
-import { checkedContentType, isRetry, META_FIELDS_MAX, metaOfFields } from '../parse/object-headers.ts';
+import {
+  checkedContentType,
+  isRetry,
+  META_FIELDS_MAX,
+  metaOfFields,
+  nonEmptyContext,
+} from '../parse/object-headers.ts';
 import type { ObjectService } from '../../service/object-service.ts';
 import type { ObjectResult } from '../../service/objects/contract.ts';
 import { siblingWarning, ttlWarning } from './warnings.ts';

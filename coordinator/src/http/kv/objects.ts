@@ -6,18 +6,24 @@ import type { Right } from '../../auth/principal.ts';
 import { type BucketRules, type Buckets, timeLeftAfter } from '../../service/buckets/buckets.ts';
 import type { WallClock } from '../../service/buckets/wall-clock.ts';
 import { prefersJson } from '../parse/accept.ts';
-import { nonEmptyContext } from '../parse/empty-context.ts';
 import { parseQuery } from '../parse/query.ts';
 import type { HttpRequest } from '../request.ts';
 import type { Quorum } from '../../core/client.ts';
 import { withTimeout } from '../../core/request/quorum.ts';
 import { encodeBodyHead } from '../../core/request/body.ts';
 import { CONFLICT_HEADER, conflictOf } from './conflict.ts';
-import { filterReports, withExplanation } from './explained.ts';
+import { filterReports, withExplanation } from './explanation.ts';
 import { bucketOf, keyInPath } from '../parse/key-path.ts';
 import { type HttpLimits, SIBLINGS_RESPONSE_BYTES_MAX } from '../../service/limits.ts';
 import { multipart } from './multipart.ts';
-import { checkedContentType, isRetry, metaOf, ttlOf, ttlOfTouch } from '../parse/object-headers.ts';
+import {
+  checkedContentType,
+  isRetry,
+  metaOf,
+  nonEmptyContext,
+  ttlOf,
+  ttlOfTouch,
+} from '../parse/object-headers.ts';
 import type { ObjectService } from '../../service/object-service.ts';
 import type { ObjectResult, ObjectWrite } from '../../service/objects/contract.ts';
 import {

@@ -2,7 +2,7 @@ import { CONTENT_TYPE_BYTES_MAX, META_BYTES_MAX, TTL_SECONDS_MAX } from '@circle
 import { type Body, NO_META } from '../../core/request/body.ts';
 import { booleanOf } from './query.ts';
 import type { HttpRequest } from '../request.ts';
-import { invalidParameter } from '../../service/problems.ts';
+import { invalidParameter, Refused } from '../../service/problems.ts';
 
 export const META_HEADER = 'Circlet-Meta-';
 /** In seconds: the lifetime of the value on a put, and its remaining lifetime on a response. */
@@ -121,4 +121,19 @@ function checkHeaderText(text: string, reason: string): void {
 /** Whether a put of an ordinary key, or a batch, says that an earlier attempt has an unknown outcome. */
 export function isRetry(request: HttpRequest): boolean {
   return booleanOf(request.header('circlet-retry') ?? 'false') === true;
+}
+
+/**
+ * Returns the context of a request, taking an empty one for none: that is what a client has after a 404. Throws
+ * Refused if the request, without a context, `removesUnseen` values, which a client that saw none does not intend.
+ */
+export function nonEmptyContext(token: string | undefined, removesUnseen: boolean): string | undefined {
+  if (token !== '') return token;
+  if (!removesUnseen) return undefined;
+  throw new Refused({
+    code: 'invalid_context',
+    reason: 'malformed',
+    detail:
+      'The context is empty. Send the context of a read, or leave it out to delete or replace whatever the key has.',
+  });
 }
