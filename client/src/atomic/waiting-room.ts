@@ -31,9 +31,17 @@ export interface Ticket {
 }
 
 /**
- * Bounds a client's requests that wait for locks, each of which holds a connection. Only a call with a **slot** may
- * send one. The others rest here, and now and then send a request that does not wait. That takes the lock if it is
- * free, so no call depends on those for other locks, and otherwise reserves the call's place in the lock's queue.
+ * Bounds a client's requests that wait for locks, each of which holds a connection. Only a call with a
+ * **slot** may send one. The others rest here, and now and then send a request that does not wait. That takes
+ * the lock if it is free, so no call depends on those for other locks, and otherwise reserves the call's
+ * place in the lock's queue.
+ *
+ * Suppose that a program makes 100 calls for one lock that is held. The first call gets the lock's own slot,
+ * and the next 15 get further slots, which all locks share. These 16 wait at the coordinator, and the other
+ * 84 rest. When the first call is granted the lock and leaves, the 17th gets a slot and begins to wait.
+ *
+ * If the program waits for 100 different locks instead, only 64 of them get a slot. A call that has waited in
+ * vain offers its slot to a lock that has none, so the locks take turns.
  *
  * The Python and Go clients have the same rules.
  */

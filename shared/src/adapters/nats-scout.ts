@@ -24,8 +24,16 @@ const REPORT_AMISS_MS = 3_000;
 const REPORT_MS = 30_000;
 
 /**
- * Notices when the process's server is cut off from the nodes, which the connection itself does not show, and moves
- * the process as {@link ServerChoice} decides. It looks before it leaves, so the process never tries a worse server.
+ * Moves a process to another NATS server when its own is cut off from the storage nodes. The connection does
+ * not show that, because a server that has lost its routes still answers pings. So the scout calls the
+ * members: it sends them a heartbeat, and notes which of them answer.
+ *
+ * Suppose that server 1 loses its routes while a coordinator and node A use it, and nodes B to E use server
+ * 2. The coordinator's scout finds that only A answers, which is no majority. It opens a second connection,
+ * to server 2, and calls the members through that. Four answer there, so {@link ServerChoice} decides to
+ * move, and the scout makes that connection the process's own. If B to E had crashed instead, they would not
+ * answer through any server, and the process would stay. The scout looks before it leaves, so the process
+ * never tries a worse server.
  *
  *     each second, call some members --one is silent--> call all --no majority--> call all through each other server
  */

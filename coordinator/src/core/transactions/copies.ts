@@ -29,8 +29,18 @@ interface Copy {
 const ANONYMOUS = '\0'.repeat(WRITER_BYTES);
 
 /**
- * Stands in for the leads of the keys that a group holds (rule 59). Its members take the same steps here as they would there,
- * one member after the other, and in memory.
+ * Keeps an in-memory copy of each key that a group holds, so that the group's transactions, its members, run
+ * one after the other without a round trip (rule 59).
+ *
+ * Suppose that three transactions each add 1 to a counter that stands at 10. The group holds the counter with
+ * one intent, and {@link add} copies its value. The first member then makes an ordinary attempt, but sends
+ * its steps to {@link run} instead of the counter's lead. That calls `runStep` as the lead would, and keeps
+ * the result as a draft. {@link endMember} accepts the draft, so the second member finds 11, and the third
+ * 12. If a member cannot finish here, {@link undoMember} drops its drafts, and the next one finds the copies
+ * unchanged.
+ *
+ * Nothing of this is stored yet. At the end, {@link updates} has one change, from 10 to 13, which the group
+ * commits for all three members. Only then do their clients get a response.
  */
 export class Copies {
   /** An upper bound on the size of `updates`. */

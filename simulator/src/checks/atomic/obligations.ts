@@ -1,6 +1,19 @@
 import { type Answer, type Attempt, describeAnswer, type History, type Written } from './history.ts';
 import type { Command } from './model.ts';
 
+/**
+ * Turns the history of an atomic key into the input of the linearizability check. A client may make several
+ * attempts at one operation, but the operation takes effect at most once. So the check needs what the
+ * attempts prove together.
+ *
+ * Suppose that a client sends a put at tick 1, gets no response, retries at tick 5, and is acknowledged at
+ * tick 7. Either attempt may have applied the put. The two therefore become one **obligation**: a
+ * linearization must apply the put once, between ticks 1 and 7. If the retry had got no response either, the
+ * put would be **optional**: a linearization may apply it at any time after tick 1, or never. A get that is
+ * sent at tick 2 and answered at tick 3 is an obligation too, which requires that the key had the returned
+ * value at some point between the two.
+ */
+
 /** A write that may have taken effect, once, in any of its attempts. */
 export interface Write {
   readonly name: string;
