@@ -1,6 +1,5 @@
 import { fileURLToPath } from 'node:url';
-import type { Mutant, Patch } from './mutant.ts';
-import { MUTANTS } from './mutants.ts';
+import { type Mutant, MUTANTS, type Patch } from './mutants.ts';
 
 /** Returns the mutated source of a file, or undefined if the mutant leaves that file alone. */
 export type Mutate = (path: string, read: () => string) => string | undefined;
@@ -14,7 +13,7 @@ export function mutatorOf(name: string | undefined): Mutate {
 }
 
 export function editsByPath(mutant: Mutant): ReadonlyMap<string, readonly Patch[]> {
-  return Map.groupBy([mutant, mutant.and ?? []].flat(), ({ file }) =>
+  return Map.groupBy([mutant, ...(mutant.and ?? [])], ({ file }) =>
     fileURLToPath(new URL(`../../../${file}`, import.meta.url)),
   );
 }

@@ -4,8 +4,7 @@ import { availableParallelism } from 'node:os';
 import { fileURLToPath } from 'node:url';
 import { parseArgs, promisify } from 'node:util';
 import { atExit } from '@circlet/shared/testing/at-exit.ts';
-import type { Mutant } from './mutant.ts';
-import { MUTANTS } from './mutants.ts';
+import { type Mutant, MUTANTS } from './mutants.ts';
 import { NamedTests } from './named-test.ts';
 import type { Trial } from './trial.ts';
 

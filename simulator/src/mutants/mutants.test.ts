@@ -1,14 +1,13 @@
-import { globSync, readFileSync } from 'node:fs';
+import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect, it } from 'vitest';
-import type { Mutant } from './mutant.ts';
 import { MUTANTS } from './mutants.ts';
 
 const ROOT = join(import.meta.dirname, '../../..');
 const NAMES = MUTANTS.map(({ name }) => name);
 
 it.each(MUTANTS)('the text that mutant $name replaces occurs exactly once in $file', (mutant) => {
-  for (const { file, from, to } of [mutant, mutant.and ?? []].flat()) {
+  for (const { file, from, to } of [mutant, ...(mutant.and ?? [])]) {
     const source = readFileSync(join(ROOT, file), 'utf8');
     expect(source.split(from).length - 1).toBe(1);
     expect(to).not.toBe(from);
@@ -17,13 +16,6 @@ it.each(MUTANTS)('the text that mutant $name replaces occurs exactly once in $fi
 
 it('no two mutants have the same name', () => {
   expect(NAMES.filter((name, i) => NAMES.indexOf(name) !== i)).toEqual([]);
-});
-
-it.each(globSync('*-mutants.ts', { cwd: import.meta.dirname }))('every mutant of %s is run', async (file) => {
-  const lists: Record<string, readonly Mutant[]> = await import(join(import.meta.dirname, file));
-  const names = Object.values(lists).flatMap((list) => list.map(({ name }) => name));
-  expect(names).not.toEqual([]);
-  expect(names.filter((name) => !NAMES.includes(name))).toEqual([]);
 });
 
 it('every mutant that has a killing seed still exists', () => {

@@ -1,7 +1,7 @@
 import { join } from 'node:path';
 import { createVitest, type TestModule, type Vitest } from 'vitest/node';
 import { editsByPath } from './apply.ts';
-import type { Mutant, NamedTest } from './mutant.ts';
+import type { Mutant, NamedTest } from './mutants.ts';
 
 const ROOT = join(import.meta.dirname, '../../..');
 

@@ -17,7 +17,7 @@ it('every mutant type-checks', () => {
 
   // Each mutated file is written beside its original, so that one run of the compiler checks them all.
   const files = MUTANTS.flatMap((mutant) => {
-    const edits = [mutant, mutant.and ?? []].flat();
+    const edits = [mutant, ...(mutant.and ?? [])];
     return [...Map.groupBy(edits, ({ file }) => file)].map(([file, own]) => {
       const original = readFileSync(join(ROOT, file), 'utf8');
       const path = file.replace(/\.ts$/, `.${mutant.name}.ts`);
