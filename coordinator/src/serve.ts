@@ -1,4 +1,4 @@
-import type { Expiry } from '@circlet/shared/adapters/certificate-expiry.ts';
+import type { CredentialExpiry } from '@circlet/shared/adapters/certificate-expiry.ts';
 import type { Secrets } from '@circlet/shared/adapters/secrets.ts';
 import { processTracer } from '@circlet/otel/traces/tracing.ts';
 import type { LogEvent } from '@circlet/shared/host/machine.ts';
@@ -33,7 +33,7 @@ export interface ApiOptions {
   /** Undefined disables authentication. */
   readonly authenticator?: Authenticator | undefined;
   /** When the tokens and certificates expire. */
-  readonly expiries?: (() => readonly Expiry[]) | undefined;
+  readonly expiries?: (() => readonly CredentialExpiry[]) | undefined;
   readonly tls?: Certificate | undefined;
   /** Learns which clients are served, and which are refused. */
   readonly clients?: RefusedClients | undefined;

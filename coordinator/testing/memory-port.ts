@@ -28,8 +28,8 @@ import type { Failure, Outcome } from '../src/core/client.ts';
 import type { ClientResponse } from '../src/core/responses.ts';
 import { callback, Failed, type Flow } from '../src/core/flow/flow.ts';
 import { Scheduler } from '../src/core/flow/scheduler.ts';
-import type { Read, ReadAction } from '../src/core/request/active-requests.ts';
-import { Cycle } from '../src/core/cycle.ts';
+import type { CompletedRead, ReadAction } from '../src/core/request/active-requests.ts';
+import { CoordinatorCycle } from '../src/core/cycle.ts';
 import { flowOf } from '../src/core/kinds/flow-of.ts';
 import { isAllOnOwners } from '../src/core/request/last-write.ts';
 import type { Run, RunEnv, WriteAction } from '../src/core/request/run.ts';
@@ -77,7 +77,7 @@ export class MemoryPort implements CoordinatorPort {
   private readonly states = new Map<string, KeyState>();
   private readonly atomicKeys = new MemoryAtomicKeys();
   private counter = 0;
-  private readonly scheduler = new Scheduler(new Cycle());
+  private readonly scheduler = new Scheduler(new CoordinatorCycle());
   private readonly env: RunEnv = {
     read: (run, action) =>
       this.perform(run, { ...action, kind: 'read' }, (failure) =>
@@ -195,7 +195,7 @@ export class MemoryPort implements CoordinatorPort {
     key: Uint8Array,
     { quorum, atLeast, atMs }: Pick<ReadAction, 'quorum' | 'atLeast' | 'atMs'>,
     failure = this.shortOf(Math.max(quorum.r, quorum.pr), undefined),
-  ): Read | Failed {
+  ): CompletedRead | Failed {
     const isPartial = failure?.code === 'quorum_unavailable' && quorum.withoutOwners === 'proceed';
     if (failure !== undefined && !isPartial) return new Failed(failure);
     const state = asOf(this.stateOf(key), atMs);

@@ -13,7 +13,7 @@ import type {
   OperationEnv,
   Operation,
   OutgoingRequest,
-  Reply,
+  NodeReply,
   RequestFailure,
   StateReply,
 } from '../src/core/rpc/operation.ts';
@@ -245,7 +245,7 @@ export class ScriptedEnv implements OperationEnv {
     operation.onFailure(this, node, this.lastRequest(node, kind).id, failure);
   }
 
-  private reply(operation: Operation, node: string, reply: Reply): void {
+  private reply(operation: Operation, node: string, reply: NodeReply): void {
     this.node(node).absence.onAnswer();
     operation.onReply(this, node, reply.id, reply);
   }

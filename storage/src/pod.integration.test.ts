@@ -22,7 +22,7 @@ import { sqliteEngine } from './sqlite/sqlite-engine.ts';
 import { StoragePod, type StoragePodOptions } from './pod.ts';
 import { fill, keysOf } from '../testing/rows.ts';
 import { SqliteStore } from './sqlite/sqlite-store.ts';
-import { CommitPath } from './sqlite/commit-path.ts';
+import { SqliteCommitPath } from './sqlite/commit-path.ts';
 import { STORE_FILE } from './sqlite/store-file.ts';
 import { works } from '../testing/durable/programs.ts';
 
@@ -319,7 +319,7 @@ describe('a storage node whose files are gone', () => {
     'a node acknowledges no write after $slip, and the file that it names has all others',
     async ({ make, isSlow = false }) => {
       const { node, dataDir } = await podWithOneWrite();
-      vi.spyOn(CommitPath.prototype, 'isDiskSlow', 'get').mockReturnValue(isSlow);
+      vi.spyOn(SqliteCommitPath.prototype, 'isDiskSlow', 'get').mockReturnValue(isSlow);
       make(dataDir);
       expect(await node.coordinator.respondsToLeadBefore(2, discarded(node))).toBe(false);
       await vi.waitUntil(() => node.pod.readiness.ready, { timeout: 5000, interval: 5 });

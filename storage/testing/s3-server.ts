@@ -10,7 +10,7 @@ import { must } from '@circlet/shared/assert.ts';
 import { atExit } from '@circlet/shared/testing/at-exit.ts';
 import { findProgram } from '../../tools/scripts/ensure-programs.ts';
 import { connectionOf } from '../src/backup/repository/s3-client.ts';
-import type { Clock } from '../src/backup/repository/s3-requests.ts';
+import type { RetryClock } from '../src/backup/repository/s3-requests.ts';
 
 /** SeaweedFS. Without it, tests that need an S3 server are skipped. */
 export const WEED = findProgram('weed');
@@ -26,7 +26,7 @@ export interface S3Server {
 }
 
 /** Only pauses take time on this clock, each at least `pauseMsMin`, and they end at once. */
-export function virtualClock(pauseMsMin = 0): Clock {
+export function virtualClock(pauseMsMin = 0): RetryClock {
   let nowMs = 0;
   return { now: () => nowMs, pause: async (ms) => void (nowMs += Math.max(ms, pauseMsMin)) };
 }

@@ -2,7 +2,7 @@ import { type BackupState, NO_BACKUPS } from '@circlet/shared/protocol/operator-
 import type { Topology } from '@circlet/shared/ring/topology.ts';
 import type { SliceSize } from '../src/core/background/job.ts';
 import type { BackupGroup, Backups } from '../src/core/backup/backups.ts';
-import { Hold } from '../src/core/backup/hold.ts';
+import { BackupHold } from '../src/core/backup/hold.ts';
 import { hasReapedSince, piecesOf } from '../src/core/backup/pieces.ts';
 import type { CutState } from '../src/core/backup/snapshot.ts';
 import type { Store } from '../src/core/store/store.ts';
@@ -22,7 +22,7 @@ export class SteppedBackups implements Backups {
   /** The topology of the last tick. */
   topology: Topology | undefined;
   nextStampMs = 0;
-  readonly hold = new Hold();
+  readonly hold = new BackupHold();
   hasEarlierData: boolean | undefined = false;
   readonly made: MadeBackup[] = [];
   slice: SliceSize = { rows: 256, bytes: 256 * 1024 };

@@ -48,3 +48,18 @@ it("every imported package is in the workspace's package.json or, for a test, in
   expect(files.length).toBeGreaterThan(500);
   expect(undeclared).toEqual([]);
 });
+
+it('an exported type name has one meaning in the servers', () => {
+  const sources = repositoryFiles().filter((file) =>
+    /^(shared|storage|coordinator)\/src\/.*(?<!\.test)\.ts$/.test(file),
+  );
+  const declared = sources.flatMap((file) => {
+    const source = readFileSync(join(ROOT, file), 'utf8');
+    const names = source.matchAll(/^export (?:abstract )?(?:class|interface|type) (\w+)/gm);
+    return [...names].map(([, name]) => ({ name, file }));
+  });
+  expect(declared.length).toBeGreaterThan(500);
+  expect([...Map.groupBy(declared, ({ name }) => name).values()].filter(({ length }) => length > 1)).toEqual(
+    [],
+  );
+});

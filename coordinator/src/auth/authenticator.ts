@@ -1,4 +1,4 @@
-import type { Expiry } from '@circlet/shared/adapters/certificate-expiry.ts';
+import type { CredentialExpiry } from '@circlet/shared/adapters/certificate-expiry.ts';
 import { type Problem, Refused } from '../service/problems.ts';
 import { hash } from '../node/builtins.ts';
 import type { Access, AccessEntry } from './access-file.ts';
@@ -7,10 +7,10 @@ import { Principal, JWT_NAME_PREFIX } from './principal.ts';
 
 /** Verifies JWTs. `isRole` returns whether a role name has rights in the access file. */
 export interface Issuer {
-  verify(token: string, isRole: (name: string) => boolean): Promise<Verdict>;
+  verify(token: string, isRole: (name: string) => boolean): Promise<Authentication>;
 }
 
-export type Verdict =
+export type Authentication =
   | {
       readonly kind: 'valid';
       readonly subject: string;
@@ -70,7 +70,7 @@ export class Authenticator {
   }
 
   /** When the access file's tokens expire. Of a token and its successor, the earlier counts. */
-  get expiries(): Expiry[] {
+  get expiries(): CredentialExpiry[] {
     const mortal = [...this.tokens.values()].filter(({ untilMs }) => Number.isFinite(untilMs));
     return Array.from(
       Map.groupBy(mortal, ({ principal }) => principal.name),

@@ -1,6 +1,6 @@
 import { decodeJwt, errors, jwtVerify } from 'jose';
 import { isDistributed, rolesIn } from './claims.ts';
-import type { Issuer, Verdict } from './authenticator.ts';
+import type { Issuer, Authentication } from './authenticator.ts';
 import { FETCH_GAP_MS, FRESH_MS, type KeySet, ProviderKeys, type ProviderOptions } from './provider-keys.ts';
 
 export interface OidcOptions extends ProviderOptions {
@@ -10,7 +10,7 @@ export interface OidcOptions extends ProviderOptions {
 }
 
 const CLOCK_TOLERANCE_SECONDS = 30;
-const UNAVAILABLE: Verdict = { kind: 'unavailable', retryAfterMs: FETCH_GAP_MS };
+const UNAVAILABLE: Authentication = { kind: 'unavailable', retryAfterMs: FETCH_GAP_MS };
 
 /**
  * Verifies the JWTs of an OpenID Connect provider. Each refusal is logged with the failed claim and no token
@@ -25,7 +25,7 @@ export class Oidc implements Issuer {
     this.keys = new ProviderKeys(options);
   }
 
-  async verify(token: string, isRole: (name: string) => boolean): Promise<Verdict> {
+  async verify(token: string, isRole: (name: string) => boolean): Promise<Authentication> {
     try {
       const { iss = '' } = decodeJwt(token);
       const keys = await this.keys.current();
@@ -46,7 +46,11 @@ export class Oidc implements Issuer {
     }
   }
 
-  private async verifyWith(keys: KeySet, token: string, isRole: (name: string) => boolean): Promise<Verdict> {
+  private async verifyWith(
+    keys: KeySet,
+    token: string,
+    isRole: (name: string) => boolean,
+  ): Promise<Authentication> {
     const { audience, rolesClaim } = this.options;
     const { payload } = await jwtVerify(token, keys.find, {
       issuer: [...keys.issuers],
@@ -66,7 +70,12 @@ export class Oidc implements Issuer {
     return { kind: 'valid', subject, roles, untilMs: Math.min(exp * 1000, Date.now() + FRESH_MS) };
   }
 
-  private refuse(kind: 'invalid' | 'no_role', claim: string, reason: string, expected?: string): Verdict {
+  private refuse(
+    kind: 'invalid' | 'no_role',
+    claim: string,
+    reason: string,
+    expected?: string,
+  ): Authentication {
     const fields = { claim, reason, ...(expected === undefined ? {} : { expected }) };
     this.options.log({ level: 'info', event: 'token_refused', fields });
     return { kind };

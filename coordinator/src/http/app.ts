@@ -1,4 +1,4 @@
-import type { Expiry } from '@circlet/shared/adapters/certificate-expiry.ts';
+import type { CredentialExpiry } from '@circlet/shared/adapters/certificate-expiry.ts';
 import { ATOMIC_PREFIX, LOCKS_PREFIX } from '@circlet/api/codes.ts';
 import { assert } from '@circlet/shared/assert.ts';
 import type { Tracer } from '@circlet/otel/traces/tracing.ts';
@@ -87,7 +87,7 @@ export interface AppOptions {
   /** If undefined, requests need no credentials and have all rights. */
   readonly authenticator?: Pick<Authenticator, 'authenticate'> | undefined;
   /** When the tokens and certificates expire. */
-  readonly expiries?: (() => readonly Expiry[]) | undefined;
+  readonly expiries?: (() => readonly CredentialExpiry[]) | undefined;
   /** Origins of web pages that may call the API. Default: none. */
   readonly corsOrigins?: readonly string[] | undefined;
   /** Undefined if tracing is off. */

@@ -1,6 +1,6 @@
 import type { LogEvent } from '@circlet/shared/host/machine.ts';
 import { type Problem, statusOf } from '../service/problems.ts';
-import { type Fields, infoEvent, LogTally } from '../telemetry/log-tally.ts';
+import { type LogFields, infoEvent, LogTally } from '../telemetry/log-tally.ts';
 import type { HttpRequest, ServedOperation } from './request.ts';
 import { ADMIN_ROUTES, type AnyRoute, type RouteId } from './routes.ts';
 import { bucketNamedBy, type Served } from './served.ts';
@@ -94,7 +94,7 @@ export class AuditLog {
     const { caller } = request;
     const ofCode = { status: statusOf(problem), code: problem.code };
     const ofCaller = { caller, ...ofCode };
-    let fields: Fields = { ...ofCaller, reason: problem.reason, bucket, route: route?.id };
+    let fields: LogFields = { ...ofCaller, reason: problem.reason, bucket, route: route?.id };
     if (!refusals.has(fields)) {
       if (refusals.size >= REFUSALS_MAX) fields = refusals.has(ofCaller) ? ofCaller : ofCode;
       else if (refusals.sizeWhere('caller', caller) >= REFUSALS_PER_CALLER_MAX) fields = ofCaller;
@@ -135,6 +135,6 @@ function isRefusal({ code, reason }: Problem): boolean {
   return code === 'unauthorized' || code === 'forbidden' || (code === 'overloaded' && reason === 'rate');
 }
 
-function sourceOf({ address, traceId }: HttpRequest): Fields {
+function sourceOf({ address, traceId }: HttpRequest): LogFields {
   return { address, traceId };
 }

@@ -24,7 +24,7 @@ import { explainRewrittenTag } from './parse/preconditions.ts';
 import { BodyReader } from './parse/request-body.ts';
 import { isBucketPath } from './parse/key-path.ts';
 import { type AnyRoute, OBJECTS_PREFIX, Router, ROUTES } from './routes.ts';
-import type { RequestFailure } from '../telemetry/recent-failures.ts';
+import type { RecordedFailure } from '../telemetry/recent-failures.ts';
 import type { RecentLoad } from '../telemetry/recent-load.ts';
 import type { RefusedClients } from '../telemetry/refused-clients.ts';
 import type { AuditLog } from './audit-log.ts';
@@ -74,7 +74,7 @@ export interface ResponseObserver {
   nowMs(): number;
   served(route: string, status: number, ms: number): void;
   /** `traceId` is undefined if the request has no trace. */
-  failed(route: AnyRoute, failure: RequestFailure, traceId: string | undefined): void;
+  failed(route: AnyRoute, failure: RecordedFailure, traceId: string | undefined): void;
 }
 
 const LISTING: AnyRoute | undefined = ROUTES.find(({ id }) => id === 'listKeys');

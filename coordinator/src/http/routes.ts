@@ -72,8 +72,8 @@ export interface AnyRoute<Id extends string = string> {
   readonly isPreview?: true;
 }
 
-export type Route = (typeof ROUTES)[number];
-export type RouteId = Route['id'];
+export type ApiRoute = (typeof ROUTES)[number];
+export type RouteId = ApiRoute['id'];
 
 /**
  * Finds routes by the raw path, so `/v1/kv/../admin` is an invalid key and not another route. Handlers parse the

@@ -1,5 +1,5 @@
 import { type Problem, Refused, statusOf } from '../service/problems.ts';
-import type { RequestFailure } from '../telemetry/recent-failures.ts';
+import type { RecordedFailure } from '../telemetry/recent-failures.ts';
 import { bucketInPath } from './parse/key-path.ts';
 import type { HttpRequest } from './request.ts';
 import type { AnyRoute } from './routes.ts';
@@ -38,10 +38,10 @@ const RESULTS = new Set<Problem['code']>([
   'out_of_range',
   'lock_held',
 ]);
-const NONE: readonly RequestFailure[] = [];
+const NONE: readonly RecordedFailure[] = [];
 
 /** Returns what went wrong, also inside a response with status 200. */
-export function failuresOf(served: Served): readonly RequestFailure[] {
+export function failuresOf(served: Served): readonly RecordedFailure[] {
   const { request, status, problem } = served;
   if (problem !== undefined) {
     if (RESULTS.has(problem.code)) return NONE;
@@ -56,7 +56,7 @@ export function failuresOf(served: Served): readonly RequestFailure[] {
   }
   if (request.isIncomplete) return [{ code: 'incomplete_listing', status, bucket: bucketNamedBy(served) }];
   if (request.operations === undefined) return NONE;
-  const failures: RequestFailure[] = [];
+  const failures: RecordedFailure[] = [];
   for (const { bucket, problem: own } of request.operations)
     if (own !== undefined && !RESULTS.has(own.code))
       failures.push({ code: own.code, status: statusOf(own), bucket });

@@ -3,7 +3,7 @@ import { requestSpan, type Tracer } from '@circlet/otel/traces/tracing.ts';
 import { SpanKind } from '@opentelemetry/api';
 import { TraceBuffer } from '../core/rpc/trace-buffer.ts';
 import { BufferedSpans, spanCount, TRACE_SPANS_MAX } from '../telemetry/buffered-spans.ts';
-import type { RequestFailure } from '../telemetry/recent-failures.ts';
+import type { RecordedFailure } from '../telemetry/recent-failures.ts';
 import { requestTraceBuffer } from '../telemetry/request-trace-buffer.ts';
 import { TraceBudget } from '../telemetry/trace-budget.ts';
 import { DEFAULT_TRACE_POLICY, type TracePolicy } from '../telemetry/trace-policy.ts';
@@ -52,7 +52,7 @@ export class ServerSpans {
   }
 
   /** Returns whether the request has a trace. `tookMs` includes deliberate waits. */
-  end(trace: OpenTrace, served: Served, failures: readonly RequestFailure[], tookMs: number): boolean {
+  end(trace: OpenTrace, served: Served, failures: readonly RecordedFailure[], tookMs: number): boolean {
     const operations = trace.traceBuffer.close();
     const isHealthy = failures.length === 0 && tookMs - served.request.waitedMs < this.policy.slowMs;
     const span =
@@ -78,7 +78,7 @@ export class ServerSpans {
   private lateSpan(
     { traceparent }: OpenTrace,
     { request, route }: Served,
-    failures: readonly RequestFailure[],
+    failures: readonly RecordedFailure[],
     tookMs: number,
     children: number,
   ): Span | undefined {
@@ -121,7 +121,7 @@ function serverSpan(
   );
 }
 
-function setResult(span: Span, { status, problem }: Served, failures: readonly RequestFailure[]): void {
+function setResult(span: Span, { status, problem }: Served, failures: readonly RecordedFailure[]): void {
   span.attributes['http.response.status_code'] = status;
   const error =
     status >= 500 ? (problem?.code ?? `${status}`) : failures.find((each) => each.status >= 500)?.code;

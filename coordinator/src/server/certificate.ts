@@ -1,5 +1,5 @@
 import { createSecureContext } from 'node:tls';
-import { type Expiry, expiryOf } from '@circlet/shared/adapters/certificate-expiry.ts';
+import { type CredentialExpiry, expiryOf } from '@circlet/shared/adapters/certificate-expiry.ts';
 import type { LogEvent } from '@circlet/shared/host/machine.ts';
 import { must } from '@circlet/shared/assert.ts';
 import { watchFiles } from '../node/watch-files.ts';
@@ -13,7 +13,7 @@ export interface Pem {
 /** The certificate of the HTTP listeners, which follows its files. Open connections keep the one they began with. */
 export class Certificate {
   readonly close: () => void;
-  expiries: readonly Expiry[] = [];
+  expiries: readonly CredentialExpiry[] = [];
   private pem: Pem | undefined;
   private readonly listeners: ((pem: Pem) => void)[] = [];
 

@@ -1,6 +1,6 @@
 import type { LogEvent } from '@circlet/shared/host/machine.ts';
 
-export type Fields = Readonly<Record<string, string | number | undefined>>;
+export type LogFields = Readonly<Record<string, string | number | undefined>>;
 type Log = (event: LogEvent) => void;
 
 /** Logs the first of equal events at once, and then their sum once per interval. The fields `count` add up to all events. */
@@ -8,7 +8,10 @@ export class LogTally {
   private readonly log: Log;
   private readonly event: string;
   private readonly intervalMs: number;
-  private readonly groups = new Map<string, { readonly fields: Fields; latest: Fields; count: number }>();
+  private readonly groups = new Map<
+    string,
+    { readonly fields: LogFields; latest: LogFields; count: number }
+  >();
   private timer: NodeJS.Timeout | undefined;
 
   constructor(log: Log, event: string, intervalMs: number) {
@@ -22,7 +25,7 @@ export class LogTally {
     return this.groups.size;
   }
 
-  has(fields: Fields): boolean {
+  has(fields: LogFields): boolean {
     return this.groups.has(JSON.stringify(fields));
   }
 
@@ -33,7 +36,7 @@ export class LogTally {
   }
 
   /** Events are equal if their `fields` are. A sum has the `latest` of its last event. */
-  add(fields: Fields, latest: Fields, count: number): void {
+  add(fields: LogFields, latest: LogFields, count: number): void {
     const id = JSON.stringify(fields);
     const group = this.groups.get(id);
     if (group === undefined) {
@@ -59,7 +62,7 @@ export class LogTally {
   }
 }
 
-export function infoEvent(event: string, given: Fields): LogEvent {
+export function infoEvent(event: string, given: LogFields): LogEvent {
   const fields: Record<string, string | number> = {};
   for (const [name, value] of Object.entries(given)) if (value !== undefined) fields[name] = value;
   return { level: 'info', event, fields };

@@ -8,13 +8,13 @@ const BUCKETS_MAX = 20;
 const TRACES_MAX = 3;
 
 /** A failed request, or a failed operation of a batch. */
-export interface RequestFailure {
+export interface RecordedFailure {
   readonly code: string;
   readonly status: number;
   readonly bucket: string | undefined;
 }
 
-interface Entry extends RequestFailure {
+interface Entry extends RecordedFailure {
   /** By minute of the monotonic clock. */
   readonly counts: Map<number, number>;
   lastMs: number;
@@ -38,7 +38,7 @@ export class RecentFailures {
   }
 
   /** `traceId` is undefined if the request has no trace. */
-  record(failure: RequestFailure, traceId: string | undefined): void {
+  record(failure: RecordedFailure, traceId: string | undefined): void {
     const atMs = this.advance();
     const entry = this.entryOf(failure);
     entry.counts.set(this.minute, (entry.counts.get(this.minute) ?? 0) + 1);
@@ -63,7 +63,7 @@ export class RecentFailures {
       }));
   }
 
-  private entryOf({ code, status, bucket: named }: RequestFailure): Entry {
+  private entryOf({ code, status, bucket: named }: RecordedFailure): Entry {
     const kind = `${code} ${status}`;
     let entries = this.byCode.get(kind);
     if (entries === undefined) {

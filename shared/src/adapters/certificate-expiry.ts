@@ -1,7 +1,7 @@
 import { X509Certificate } from 'node:crypto';
 
 /** When a credential stops working, in milliseconds since the Unix epoch. `name` says whose it is. */
-export interface Expiry {
+export interface CredentialExpiry {
   readonly kind: 'token' | 'certificate' | 'ca';
   readonly name: string;
   readonly atMs: number;

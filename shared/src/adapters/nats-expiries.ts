@@ -1,7 +1,7 @@
 import { readFile } from 'node:fs/promises';
 import type { DetailedPeerCertificate, TLSSocket } from 'node:tls';
 import { requiresTls } from '../config/cluster-options.ts';
-import { type Expiry, expiryOf } from './certificate-expiry.ts';
+import { type CredentialExpiry, expiryOf } from './certificate-expiry.ts';
 import { connectTo, DIAL_MS, nameOf, type NatsOptions } from './nats-dial.ts';
 import { socketOf } from './nats-socket.ts';
 
@@ -11,7 +11,7 @@ const CHECK_EVERY_MS = 300_000;
  * Follows the expiry of this process's certificate for NATS, and of the certificates and CAs of `options.servers`.
  * Each check connects anew, because an open connection keeps showing a certificate that has been renewed.
  */
-export function watchNatsExpiries(options: NatsOptions): () => Expiry[] {
+export function watchNatsExpiries(options: NatsOptions): () => CredentialExpiry[] {
   const { certFile, caFile } = options.credentials ?? {};
   const checks = options.servers
     .filter((server) => requiresTls(server) || (certFile ?? caFile) !== undefined)
@@ -20,7 +20,7 @@ export function watchNatsExpiries(options: NatsOptions): () => Expiry[] {
     checks.push(async () => [
       { kind: 'certificate', name: 'NATS client', atMs: expiryOf(await readFile(certFile, 'utf8')) },
     ]);
-  const known: Expiry[][] = [];
+  const known: CredentialExpiry[][] = [];
   const checkAll = (): void => {
     for (const [i, check] of checks.entries())
       check().then(
@@ -35,7 +35,7 @@ export function watchNatsExpiries(options: NatsOptions): () => Expiry[] {
   return () => known.flat();
 }
 
-async function presentedBy(server: string, options: NatsOptions): Promise<Expiry[]> {
+async function presentedBy(server: string, options: NatsOptions): Promise<CredentialExpiry[]> {
   const connection = await connectTo(server, options, DIAL_MS);
   try {
     // Only the CAs in the chain count: a bundle may hold others, which have long expired. A root is its own issuer.
@@ -45,7 +45,7 @@ async function presentedBy(server: string, options: NatsOptions): Promise<Expiry
     const [own, ...issuers] = Array.from(chain, (each) => Date.parse(each.valid_to));
     const name = `NATS server ${nameOf(server)}`;
     if (own === undefined) throw new Error(`the ${name} showed no certificate`);
-    const certificate: Expiry = { kind: 'certificate', name, atMs: own };
+    const certificate: CredentialExpiry = { kind: 'certificate', name, atMs: own };
     return issuers.length === 0
       ? [certificate]
       : [certificate, { kind: 'ca', name, atMs: Math.min(...issuers) }];

@@ -1,11 +1,11 @@
-import type { Clock, Scheduler } from '../host/ports.ts';
+import type { Clock, HostScheduler } from '../host/ports.ts';
 
 export const systemClock: Clock = {
   now: () => ({ monoMs: performance.now(), wallMs: Date.now() }),
 };
 
 /** `setImmediate` runs after pending I/O, so a commit group contains everything that arrived together. */
-export function systemScheduler(): Scheduler {
+export function systemScheduler(): HostScheduler {
   let timeout: NodeJS.Timeout | undefined;
   let immediate: NodeJS.Immediate | undefined;
   return {

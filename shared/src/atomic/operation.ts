@@ -1,4 +1,4 @@
-import type { Propose, ReceiptTerms, Verdict } from '../protocol/coordinator-node/atomic.ts';
+import type { Propose, ReceiptTerms, ProposalVerdict } from '../protocol/coordinator-node/atomic.ts';
 import { termsOf } from '../protocol/peer.ts';
 import { BODY_BYTES_MAX } from '../protocol/limits.ts';
 import { applyPatch } from './patch.ts';
@@ -28,7 +28,7 @@ export interface Occasion {
 }
 
 export interface OperationResult {
-  readonly verdict: Exclude<Verdict, 'claimed' | 'redirected'>;
+  readonly verdict: Exclude<ProposalVerdict, 'claimed' | 'redirected'>;
   /** The same object as before if nothing changed. A refused operation can still find the value expired. */
   readonly value: RegisterValue;
   readonly receipt?: Receipt;

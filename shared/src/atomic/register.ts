@@ -23,12 +23,12 @@ import { NO_REVISION, type Revision } from './revision.ts';
  */
 export interface Register {
   /** The sibling of the highest rank. Its ballot is the highest that the replica has promised. */
-  readonly top: Entry | undefined;
+  readonly top: RegisterEntry | undefined;
   /** The value of the highest rank. It is `top` unless a claim is pending. */
-  readonly topValue: Entry | undefined;
+  readonly topValue: RegisterEntry | undefined;
 }
 
-export interface Entry extends Ballot {
+export interface RegisterEntry extends Ballot {
   readonly isClaim: boolean;
   readonly sibling: Sibling;
   /** Where the sibling's body continues after the ballot. */
@@ -94,8 +94,8 @@ const NEVER_WRITTEN: RegisterValue = {
 
 /** Throws {@link DecodeError} if a sibling is neither a claim nor a value. */
 export function registerOf({ siblings }: KeyState, generation: string): Register {
-  let top: Entry | undefined;
-  let topValue: Entry | undefined;
+  let top: RegisterEntry | undefined;
+  let topValue: RegisterEntry | undefined;
   for (const sibling of siblings) {
     const entry = entryOf(sibling, generation);
     if (outranks(entry, top)) top = entry;
@@ -104,14 +104,14 @@ export function registerOf({ siblings }: KeyState, generation: string): Register
   return { top, topValue };
 }
 
-function outranks(entry: Entry, other: Entry | undefined): boolean {
+function outranks(entry: RegisterEntry, other: RegisterEntry | undefined): boolean {
   if (other === undefined) return true;
   return (compareBallots(entry, other) || dotOf(entry.sibling).counter - dotOf(other.sibling).counter) > 0;
 }
 
 const dotOf = ({ dots }: Sibling): Dot => dots[0] as Dot;
 
-function entryOf(sibling: Sibling, generation: string): Entry {
+function entryOf(sibling: Sibling, generation: string): RegisterEntry {
   const reader = new Reader(sibling.body);
   const kind = reader.u8();
   if (kind !== CLAIM && !isValue(kind)) throw new DecodeError('neither a claim nor a value of an atomic key');

@@ -93,7 +93,7 @@ export function isEmptyState({ siblings, history, supersededIds }: KeyState): bo
   return siblings.length === 0 && history.actors.length === 0 && supersededIds.length === 0;
 }
 
-export interface MergeResult {
+export interface MergedState {
   readonly state: KeyState;
   /**
    * The number of dots found under two different writes, or with two different bodies. Either a dot was
@@ -113,7 +113,7 @@ export interface MergeResult {
  *
  * If `b` simply {@link replaces} `a`, the result is `b` itself, so a caller that has its encoding can keep that.
  */
-export function merge(a: KeyState, b: KeyState, singleAttempt: WriteIds): MergeResult {
+export function merge(a: KeyState, b: KeyState, singleAttempt: WriteIds): MergedState {
   return replaces(b, a, singleAttempt) ? { state: b, doubleDots: 0 } : mergeSiblings(a, b, singleAttempt);
 }
 
@@ -132,7 +132,7 @@ function replaces(next: KeyState, old: KeyState, singleAttempt: WriteIds): boole
 }
 
 /** The general case of {@link merge}, which gives the same result without its shortcut. */
-export function mergeSiblings(a: KeyState, b: KeyState, singleAttempt: WriteIds): MergeResult {
+export function mergeSiblings(a: KeyState, b: KeyState, singleAttempt: WriteIds): MergedState {
   const history = union(a.history, b.history);
   const alreadySuperseded = unionOfSorted(a.supersededIds, b.supersededIds);
   const newlySuperseded: WriteId[] = [];

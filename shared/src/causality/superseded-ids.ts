@@ -2,7 +2,7 @@ import {
   isRun,
   NUMBERED,
   numberOf,
-  type Run,
+  type SequenceRun,
   runId,
   runOf,
   SEQUENCED,
@@ -67,7 +67,7 @@ function asRuns(source: string, ids: SupersededIds): SupersededIds {
   const older = ids.filter((id) => !newest.includes(id));
   if (older.length === 1 && older.every(isRun)) return ids;
   // From the newest down: ids are sorted by their last number, so a run can only touch the one found before it.
-  const runs: Run[] = [];
+  const runs: SequenceRun[] = [];
   for (const run of older.map(runOf).toReversed()) {
     const above = runs.at(-1);
     if (above === undefined || run.last < above.first - 1) runs.push(run);
@@ -80,7 +80,7 @@ function asRuns(source: string, ids: SupersededIds): SupersededIds {
 export function isSuperseded(supersededIds: SupersededIds, id: WriteId): boolean {
   if (id[0] !== SEQUENCED) return isAmong(supersededIds, id);
   const sequence = sequenceOf(id);
-  const covers = ({ first, last }: Run): boolean => first <= sequence && sequence <= last;
+  const covers = ({ first, last }: SequenceRun): boolean => first <= sequence && sequence <= last;
   return idsOfSource(supersededIds, id).some(
     (other) => other === id || (isRun(other) && covers(runOf(other))),
   );

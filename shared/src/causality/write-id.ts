@@ -62,7 +62,7 @@ export const sequenceOf = (id: WriteId): number => numberAt(id, 7, 6);
 export const numberOf = (id: WriteId): number => numberAt(id, 8, 4);
 export const settledBelowOf = (id: WriteId): number => numberAt(id, 12, 4);
 
-export interface Run {
+export interface SequenceRun {
   readonly first: number;
   readonly last: number;
 }
@@ -70,13 +70,13 @@ export interface Run {
 export const isRun = (id: WriteId): boolean => id[0] === SEQUENCED && id.charCodeAt(13) >= 0x80;
 
 /** Returns the sequence numbers that a sequenced id or a run stands for. */
-export function runOf(id: WriteId): Run {
+export function runOf(id: WriteId): SequenceRun {
   const last = sequenceOf(id);
   return { first: isRun(id) ? last - (numberAt(id, 13, 3) - RUN_LENGTH_MAX) : last, last };
 }
 
 /** A run that is too long for its id keeps its newest numbers. */
-export function runId(source: string, { first, last }: Run): WriteId {
+export function runId(source: string, { first, last }: SequenceRun): WriteId {
   return source + bytesOf(last, 6) + bytesOf(RUN_LENGTH_MAX + Math.min(last - first, RUN_LENGTH_MAX - 1), 3);
 }
 

@@ -10,7 +10,7 @@ import { Inbox } from './inbox.ts';
 import type { MessageEvent } from './message-event.ts';
 import type { CommitGroup, HostObserver } from './observer.ts';
 import { type Identity, Outbox } from './outbox.ts';
-import type { Clock, PendingSync, Prefetch, Scheduler, Transaction, Transport } from './ports.ts';
+import type { Clock, PendingSync, Prefetch, HostScheduler, StoreTransaction, Transport } from './ports.ts';
 import { refusalOfDropped, refusalOfUnsendable } from './refusals.ts';
 import { TimerQueue } from './timer-queue.ts';
 import { Traffic } from './traffic.ts';
@@ -61,8 +61,8 @@ export interface HostOptions<Event, Timer, Answer> {
   /** Whether a storage node is in another zone, for the metrics. */
   readonly isFar?: (node: string) => boolean;
   readonly clock: Clock;
-  readonly scheduler: Scheduler;
-  readonly transaction?: Transaction;
+  readonly scheduler: HostScheduler;
+  readonly transaction?: StoreTransaction;
   readonly prefetch?: Prefetch | undefined;
   readonly respond: (id: number, answer: Answer) => void;
   readonly log: (entry: LogEvent) => void;

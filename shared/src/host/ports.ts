@@ -10,7 +10,7 @@ export interface Clock {
   now(): Now;
 }
 
-export interface Scheduler {
+export interface HostScheduler {
   /** Runs soon, after everything that has already arrived. */
   defer(run: () => void): void;
   /** Runs once after `ms`, replacing any earlier alarm. */
@@ -68,7 +68,7 @@ export interface TransportListener {
 }
 
 /** The store's transaction around one commit group. */
-export interface Transaction {
+export interface StoreTransaction {
   begin(): void;
   /**
    * Makes the writes of `events` events durable before it returns, or throws. With `mayDefer`, it may instead

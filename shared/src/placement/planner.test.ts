@@ -2,19 +2,19 @@ import { createHash } from 'node:crypto';
 import * as fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import { runs } from '../../testing/cases.ts';
-import { type Placement, type PlannedMember, planPlacement } from './planner.ts';
+import { type OwnersByVnode, type PlannedMember, planPlacement } from './planner.ts';
 
 /** A plan with everything it was made from. */
 interface Plan {
-  readonly before: Placement | undefined;
+  readonly before: OwnersByVnode | undefined;
   readonly members: readonly PlannedMember[];
   readonly vnodes: number;
   readonly replicas: number;
-  readonly after: Placement;
+  readonly after: OwnersByVnode;
 }
 
 function plan(
-  before: Placement | undefined,
+  before: OwnersByVnode | undefined,
   members: readonly PlannedMember[],
   size: { vnodes: number; replicas: number },
 ): Plan {
@@ -567,7 +567,13 @@ describe('invalid input', () => {
   const size = { vnodes: 2, replicas: 1 };
   const weighing = (weight: number) => one.map((member) => ({ ...member, weight }));
   it.each<
-    [string, Placement | undefined, readonly PlannedMember[], { vnodes: number; replicas: number }, string]
+    [
+      string,
+      OwnersByVnode | undefined,
+      readonly PlannedMember[],
+      { vnodes: number; replicas: number },
+      string,
+    ]
   >([
     ['no members', undefined, [], size, 'a placement needs a member'],
     ['a name twice', undefined, [...one, ...one], size, 'two members are called node-0'],

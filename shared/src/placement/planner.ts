@@ -22,7 +22,7 @@ export interface PlannedMember {
 }
 
 /** For each vnode, its owners in slot order. Slot 0 is the preferred lead. */
-export type Placement = readonly (readonly string[])[];
+export type OwnersByVnode = readonly (readonly string[])[];
 
 interface Size {
   /** A power of two. */
@@ -54,10 +54,10 @@ interface Size {
  * `vnodes` is not a power of two or not the length of `current`, or a vnode of `current` has an owner twice.
  */
 export function planPlacement(
-  current: Placement | undefined,
+  current: OwnersByVnode | undefined,
   members: readonly PlannedMember[],
   size: Size,
-): Placement {
+): OwnersByVnode {
   check(current, members, size);
   const { vnodes } = size;
   const before = current ?? Array.from({ length: vnodes }, () => []);
@@ -84,7 +84,7 @@ export function planPlacement(
 }
 
 function check(
-  current: Placement | undefined,
+  current: OwnersByVnode | undefined,
   members: readonly PlannedMember[],
   { vnodes, replicas }: Size,
 ): void {

@@ -1,10 +1,10 @@
 import { describe, expect, it } from 'vitest';
 import { INCARNATION_JUMP_MAX, type Liveness } from './member.ts';
-import { Peer } from './peer.ts';
+import { GossipPeer } from './peer.ts';
 
-function peer(): { peer: Peer; changes: Liveness[] } {
+function peer(): { peer: GossipPeer; changes: Liveness[] } {
   const changes: Liveness[] = [];
-  return { peer: new Peer('x', (_, status) => changes.push(status)), changes };
+  return { peer: new GossipPeer('x', (_, status) => changes.push(status)), changes };
 }
 
 const claim = (status: Liveness, incarnation: number) => ({ name: 'x', status, incarnation });

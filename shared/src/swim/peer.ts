@@ -22,7 +22,7 @@ export type ClaimOutcome =
   | 'version jump refused';
 
 /** One other member in our view. */
-export class Peer {
+export class GossipPeer {
   readonly name: string;
   status: Liveness = 'alive';
   incarnation = 0;

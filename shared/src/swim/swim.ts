@@ -10,7 +10,7 @@ import {
   type MemberUpdate,
   refutation,
 } from './member.ts';
-import { Peer } from './peer.ts';
+import { GossipPeer } from './peer.ts';
 import { Probe } from './probe.ts';
 import { type Relay, Relays } from './relays.ts';
 import { sample, Rotation } from './rotation.ts';
@@ -61,7 +61,7 @@ export class Swim {
   private readonly news = new Dissemination();
   private readonly relays = new Relays();
   /** The roster without ourselves, sorted by name. */
-  private peers: ReadonlyMap<string, Peer> = new Map();
+  private peers: ReadonlyMap<string, GossipPeer> = new Map();
   private isMember = false;
   private incarnation = 0;
   /**
@@ -215,7 +215,7 @@ export class Swim {
   }
 
   /** Stops accusing the peer. It stays suspect until it refutes. */
-  private withdraw(peer: Peer): void {
+  private withdraw(peer: GossipPeer): void {
     peer.resetSuspicion();
     this.news.forget(peer.name);
   }
@@ -235,7 +235,7 @@ export class Swim {
    * Starts a suspect's timer, or shortens it after a confirmation. Without a failed probe of our own there is
    * no timer.
    */
-  private armSuspicion(peer: Peer, nowMs: number): void {
+  private armSuspicion(peer: GossipPeer, nowMs: number): void {
     const { suspicion } = peer;
     if (suspicion?.failedAtMs === undefined) return;
     const timeoutMs = suspicionTimeoutMs(this.peers.size + 1, suspicion.accusers.size, this.config);
@@ -264,7 +264,7 @@ export class Swim {
 
   // Receiving claims.
 
-  private hearItself(peer: Peer, incarnation: number): void {
+  private hearItself(peer: GossipPeer, incarnation: number): void {
     const before = peer.incarnation;
     if (!peer.hearItself(incarnation)) this.notice('version jump refused', peer.name, peer.name);
     if (peer.incarnation > before) this.news.enqueue(peer.claim);
@@ -284,7 +284,7 @@ export class Swim {
     }
   }
 
-  private hearAbout(peer: Peer, from: string, update: MemberUpdate, nowMs: number): void {
+  private hearAbout(peer: GossipPeer, from: string, update: MemberUpdate, nowMs: number): void {
     const before = peer.status;
     const outcome = peer.hear(from, update);
     switch (outcome) {
@@ -374,8 +374,10 @@ export class Swim {
 
   // Bookkeeping.
 
-  private newPeer(name: string): Peer {
-    return new Peer(name, (changed, status) => this.effects.push({ kind: 'changed', name: changed, status }));
+  private newPeer(name: string): GossipPeer {
+    return new GossipPeer(name, (changed, status) =>
+      this.effects.push({ kind: 'changed', name: changed, status }),
+    );
   }
 
   private forget(name: string): void {

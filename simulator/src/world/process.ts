@@ -1,4 +1,4 @@
-import type { Clock, Scheduler } from '@circlet/shared/host/ports.ts';
+import type { Clock, HostScheduler } from '@circlet/shared/host/ports.ts';
 import type { VirtualTime } from './virtual-time.ts';
 
 /**
@@ -29,7 +29,7 @@ const QUOTA_PERIOD_MS = 100;
  */
 export class Process {
   readonly clock: Clock;
-  readonly scheduler: Scheduler;
+  readonly scheduler: HostScheduler;
   /** Extra delay for every commit group and alarm, to simulate CPU starvation. */
   slowMs = 0;
   /** How long the open commit group has taken. Virtual time stands still in it, but its host must see time pass. */

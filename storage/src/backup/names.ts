@@ -37,14 +37,14 @@ const withId = (node: string, shortId: string | undefined): string =>
 
 const folderOf = ({ node, shortId, stamp }: BackupName): string => `${withId(node, shortId)}-${stamp}`;
 
-export interface Marker extends BackupName {
+export interface BackupMarker extends BackupName {
   readonly isPlain: boolean;
 }
 
-export const markerOf = (marker: Marker): string =>
+export const markerOf = (marker: BackupMarker): string =>
   `.${folderOf(marker)}.${marker.isPlain ? 'plain' : 'part'}`;
 
-export const markedFolderOf = (marker: Marker): string =>
+export const markedFolderOf = (marker: BackupMarker): string =>
   folderOf(marker.isPlain ? { ...marker, shortId: undefined } : marker);
 
 /** It stops `restore --if-any`, because the node can only rejoin with an empty store. */
@@ -57,7 +57,7 @@ export function parseFolder(folder: string): BackupName | undefined {
 }
 
 /** Returns the markers of all generations for a node's name. */
-export function markersIn(names: readonly string[], node: string): readonly Marker[] {
+export function markersIn(names: readonly string[], node: string): readonly BackupMarker[] {
   return names.flatMap((file) => {
     const [, folder = '', ending] = /^\.(.*)\.(part|plain)$/.exec(file) ?? [];
     const name = parseFolder(folder);

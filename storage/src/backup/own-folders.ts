@@ -3,7 +3,7 @@ import { MANIFEST_FILE, ROWS_FILE } from './manifest.ts';
 import {
   leftMarkerOf,
   markedFolderOf,
-  type Marker,
+  type BackupMarker,
   markerOf,
   markersIn,
   shortIdOf,
@@ -84,7 +84,7 @@ export class OwnFolders {
   }
 
   /** Deletes the marked folder first, unless it has a manifest. */
-  private async deleteMarker(marker: Marker): Promise<void> {
+  private async deleteMarker(marker: BackupMarker): Promise<void> {
     const { repository } = this;
     const folder = markedFolderOf(marker);
     const isFinished = (await repository.list(folder)).includes(MANIFEST_FILE);
@@ -93,7 +93,7 @@ export class OwnFolders {
     await repository.remove(markerOf(marker));
   }
 
-  private markerAt(stamp: string): Marker {
+  private markerAt(stamp: string): BackupMarker {
     return { node: this.node, shortId: shortIdOf(this.generation), stamp, isPlain: false };
   }
 }

@@ -8,7 +8,7 @@ import {
 } from '@circlet/shared/protocol/operator-node/backup.ts';
 import type { Topology } from '@circlet/shared/ring/topology.ts';
 import { type BackupGroup, type Backups, hexOfGeneration } from '../core/backup/backups.ts';
-import { Hold } from '../core/backup/hold.ts';
+import { BackupHold } from '../core/backup/hold.ts';
 import { hasReapedSince } from '../core/backup/pieces.ts';
 import type { Store } from '../core/store/store.ts';
 import { Catalog, isComplete } from './catalog.ts';
@@ -43,7 +43,7 @@ const REASON_MAX = 200;
  * Runs a storage node's backups, one at a time: on an operator's request, and when the last one is too old.
  */
 export class PodBackups implements Backups {
-  readonly hold: Hold = new Hold();
+  readonly hold: BackupHold = new BackupHold();
   hasEarlierData: boolean | undefined;
   private readonly options: PodBackupsOptions;
   private readonly closing = new AbortController();

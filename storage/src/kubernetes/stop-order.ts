@@ -2,7 +2,7 @@ import { type HealthReport, type MemberHealth, OK } from '@circlet/otel/health-s
 import { type KubernetesView, ordinalIn, type PodView, type SetView, STOP_NOW } from './api.ts';
 
 /** What a terminating pod does next. */
-export type Verdict =
+export type StopDecision =
   | { readonly kind: 'stop'; readonly why: string }
   | { readonly kind: 'drain' }
   | {
@@ -59,7 +59,7 @@ export class StopOrder {
    * `node` is the strict readiness report of the pod's own node, or undefined if that does not respond. `nowMs`
    * counts from the Unix epoch.
    */
-  decide(kubernetes: KubernetesView, node: HealthReport | undefined, nowMs: number): Verdict {
+  decide(kubernetes: KubernetesView, node: HealthReport | undefined, nowMs: number): StopDecision {
     // The volumes stay, so the nodes keep their data.
     if (kubernetes === 'ending') return stop('the whole cluster stops');
     const set = kubernetes === 'unknown' ? undefined : kubernetes;
@@ -141,9 +141,9 @@ class Streak {
   }
 }
 
-const stop = (why: string): Verdict => ({ kind: 'stop', why });
+const stop = (why: string): StopDecision => ({ kind: 'stop', why });
 
-function wait(reasons: readonly string[], evict: readonly PodView[] = []): Verdict {
+function wait(reasons: readonly string[], evict: readonly PodView[] = []): StopDecision {
   return { kind: 'wait', why: reasons.join('; '), evict };
 }
 

@@ -1,7 +1,7 @@
 import { META_NAMES } from '../core/store/meta-names.ts';
 import type { Locator } from '../core/store/store.ts';
 import { StoreDamaged } from '../engines/errors.ts';
-import { CommitPath } from './commit-path.ts';
+import { RocksCommitPath } from './commit-path.ts';
 import type { CommitRecord } from './commit-record.ts';
 import type { Borrowed, Database, KeyRange } from './database.ts';
 import { findFirstPiece } from './first-pieces.ts';
@@ -38,12 +38,12 @@ export class DamagedStore {
   /** The table files in which reads have met damage. */
   readonly damagedFiles = new Set<string>();
   private readonly path: string;
-  private readonly commits: CommitPath;
+  private readonly commits: RocksCommitPath;
 
   /** Opens the store read-only. The caller holds its lock. */
   constructor(path: string) {
     this.path = path;
-    this.commits = essential(() => new CommitPath(path, CACHE_KIB, { skipsOldCommits: true }));
+    this.commits = essential(() => new RocksCommitPath(path, CACHE_KIB, { skipsOldCommits: true }));
   }
 
   get record(): CommitRecord {

@@ -12,7 +12,7 @@ import { keyOf } from './pieces.ts';
 const SHARED_MARK = Buffer.of(0);
 
 /** Where the first piece of an entry is, or would go. */
-export interface Place {
+export interface PieceLocation {
   /** `alone`: under the prefix. `shared`: under the full key. `taken`: there too, once another row has left the prefix. */
   readonly kind: 'alone' | 'shared' | 'taken';
   readonly storedKey: Buffer;
@@ -24,7 +24,7 @@ export function findFirstPiece(
   database: Database,
   table: PiecedTable,
   at: Locator,
-): { readonly place: Place; readonly first: Borrowed | undefined } {
+): { readonly place: PieceLocation; readonly first: Borrowed | undefined } {
   if (table === 'rows') {
     const storedKey = boundKey(table, at.prefix);
     const first = database.get(storedKey);
@@ -38,7 +38,12 @@ export function findFirstPiece(
   return { place: { kind: 'shared', storedKey }, first: database.get(storedKey) };
 }
 
-export function putFirstPiece(database: Database, { prefix }: Locator, place: Place, piece: Buffer): void {
+export function putFirstPiece(
+  database: Database,
+  { prefix }: Locator,
+  place: PieceLocation,
+  piece: Buffer,
+): void {
   const other = place.kind === 'taken' ? database.get(boundKey('rows', prefix)) : undefined;
   if (other !== undefined) {
     const moved = Buffer.from(other.bytes.subarray(0, other.end));
@@ -52,7 +57,7 @@ export function deleteFirstPiece(
   database: Database,
   table: PiecedTable,
   { prefix }: Locator,
-  place: Place,
+  place: PieceLocation,
 ): void {
   database.delete(place.storedKey);
   if (table !== 'rows' || place.kind !== 'shared') return;

@@ -17,10 +17,16 @@ import type { StoreOptions } from '../engines/durable/durable-engine.ts';
 import { SlowReads } from '../engines/durable/slow-reads.ts';
 import { StoreLock } from '../engines/durable/store-lock.ts';
 import { StoreDamaged } from '../engines/errors.ts';
-import { CommitPath } from './commit-path.ts';
+import { RocksCommitPath } from './commit-path.ts';
 import type { Borrowed, Database } from './database.ts';
 import { DiskFull } from './errors.ts';
-import { deleteFirstPiece, findFirstPiece, isSharedMark, type Place, putFirstPiece } from './first-pieces.ts';
+import {
+  deleteFirstPiece,
+  findFirstPiece,
+  isSharedMark,
+  type PieceLocation,
+  putFirstPiece,
+} from './first-pieces.ts';
 import {
   boundKey,
   bytesOfNumber,
@@ -46,7 +52,7 @@ const EMPTY = new Uint8Array(0);
 interface KnownEntry {
   readonly table: PiecedTable;
   readonly at: Locator;
-  readonly place: Place;
+  readonly place: PieceLocation;
   readonly length: number | undefined;
   readonly value?: Uint8Array | undefined;
 }
@@ -67,7 +73,7 @@ export class RocksStore implements Store {
   readonly mayHaveLostCommits = false;
   /** How often a purge has been started anew since opening. */
   purgeRequests = 0;
-  readonly commits: CommitPath;
+  readonly commits: RocksCommitPath;
   readonly stopsFile: StopsFile;
   readonly slowReads = new SlowReads();
   private readonly lock: StoreLock;
@@ -77,10 +83,10 @@ export class RocksStore implements Store {
   /** On a full disk, an existing store opens read-only, until `canWrite` finds room. */
   constructor({ path, cacheKiB, newDisk = () => randomBytes(16) }: StoreOptions) {
     this.lock = new StoreLock(ROCKSDB_FILES, path);
-    let commits: CommitPath | undefined;
+    let commits: RocksCommitPath | undefined;
     try {
       this.stopsFile = new StopsFile(path);
-      this.commits = commits = new CommitPath(path, cacheKiB);
+      this.commits = commits = new RocksCommitPath(path, cacheKiB);
       const stored = this.readMeta('disk');
       if (stored === undefined && commits.record.number > 0)
         throw new StoreDamaged(`${path} has lost its first commits`);

@@ -16,7 +16,7 @@ export interface CommitPathOptions {
   readonly database: DatabaseSync;
   /** Undefined for an in-memory database. */
   readonly file: string | undefined;
-  /** The result of {@link CommitPath.isWalTruncated}. */
+  /** The result of {@link SqliteCommitPath.isWalTruncated}. */
   readonly isWalTruncated: boolean;
   /** Called as soon as SQLite has committed, even if `commit` then throws on a full disk. */
   readonly committed: () => void;
@@ -28,7 +28,7 @@ export interface CommitPathOptions {
  *
  *     COMMIT, which does not sync  ->  sync the WAL  ->  watermark, checkpoint if due  ->  mirror
  */
-export class CommitPath {
+export class SqliteCommitPath {
   /** Called with the pages that a checkpoint has written to the database file. */
   onCheckpoint: ((pages: readonly number[]) => void) | undefined;
   private readonly database: DatabaseSync;

@@ -19,7 +19,7 @@ import { SlowReads } from '../engines/durable/slow-reads.ts';
 import { StoreLock } from '../engines/durable/store-lock.ts';
 import { type Chain, decodeChain, encodeChain, withEntry, withoutKey } from './chain.ts';
 import { ChainTable } from './chain-table.ts';
-import { CommitPath } from './commit-path.ts';
+import { SqliteCommitPath } from './commit-path.ts';
 import { StoreUnusable } from '../engines/errors.ts';
 import { isDiskFull, quotaAsFull, toOpenError } from './errors.ts';
 import { FileSize } from './file-size.ts';
@@ -61,7 +61,7 @@ export class SqliteStore implements Store {
   reserve: Pick<Store, 'hasRoomFor'> | undefined;
   /** The space that the writes since opening can have taken, in the WAL and the file together. */
   bytesWritten = 0;
-  readonly commits: CommitPath;
+  readonly commits: SqliteCommitPath;
   readonly slowReads = new SlowReads();
   private readonly database: DatabaseSync;
   private readonly rows: ChainTable;
@@ -106,7 +106,7 @@ export class SqliteStore implements Store {
     this.lock = isFile ? new StoreLock(SQLITE_FILES, path) : undefined;
     const isWalTruncated = isFile && this.isWalTruncated(path);
     this.database = new DatabaseSync(path);
-    let commits: CommitPath | undefined;
+    let commits: SqliteCommitPath | undefined;
     try {
       // Exclusive mode saves six system calls per commit, and keeps other connections out.
       this.database.exec('PRAGMA locking_mode = EXCLUSIVE');
@@ -124,7 +124,7 @@ export class SqliteStore implements Store {
         runSizes,
       );
       this.intents = new IntentTable(this.database);
-      this.commits = commits = new CommitPath({
+      this.commits = commits = new SqliteCommitPath({
         database: this.database,
         file: this.file,
         isWalTruncated,
@@ -183,7 +183,7 @@ export class SqliteStore implements Store {
 
   private isWalTruncated(path: string): boolean {
     try {
-      return CommitPath.isWalTruncated(path);
+      return SqliteCommitPath.isWalTruncated(path);
     } catch (error) {
       this.lock?.release();
       throw error;
@@ -532,7 +532,7 @@ export class SqliteStore implements Store {
     // This too must be set before the first table. Without it the file never shrinks, and it has no
     // measurable cost.
     if (isNew) database.exec('PRAGMA auto_vacuum = INCREMENTAL');
-    CommitPath.configure(database);
+    SqliteCommitPath.configure(database);
     // A container may have no temporary directory. SQLite would use it only to undo a statement, and ours are small.
     database.exec('PRAGMA temp_store = MEMORY');
   }

@@ -1,7 +1,7 @@
 import { must } from '@circlet/shared/assert.ts';
 import type {
   Acceptance,
-  Ballot,
+  TopologyBallot,
   PaxosMessage,
   PaxosInstance,
 } from '@circlet/shared/protocol/node-node/paxos.ts';
@@ -9,7 +9,7 @@ import { encodeTopology, Ring, type Topology } from '@circlet/shared/ring/topolo
 import { MemoryStore } from '../../src/core/store/memory-store.ts';
 import { DIGEST_KEY } from '../one-key.ts';
 import { diskOf, topologyOf } from '../ring.ts';
-import { readVote, type Vote } from '../../src/core/paxos/acceptor.ts';
+import { readVote, type AcceptorState } from '../../src/core/paxos/acceptor.ts';
 import { TopologyPaxos } from '../../src/core/paxos/topology-paxos.ts';
 import type { PaxosOutcome } from '../../src/core/paxos/contract.ts';
 
@@ -24,31 +24,31 @@ export const BASE_INSTANCE = instanceOf(BASE);
 /** Returns a successor of `BASE` that is unique to the proposer `by`. */
 export const next = (by: string): Topology => topologyOf([...NAMES, `by-${by}`], 2);
 export const documentOf = (by: string): Uint8Array => encodeTopology(next(by));
-export const ballot = (round: number, node: string): Ballot => ({ round, node });
+export const ballot = (round: number, node: string): TopologyBallot => ({ round, node });
 
-export const prepare = (inBallot: Ballot): PaxosMessage => ({
+export const prepare = (inBallot: TopologyBallot): PaxosMessage => ({
   kind: 'epochPrepare',
   instance: BASE_INSTANCE,
   ballot: inBallot,
 });
-export const promise = (inBallot: Ballot, accepted?: Acceptance): PaxosMessage => ({
+export const promise = (inBallot: TopologyBallot, accepted?: Acceptance): PaxosMessage => ({
   kind: 'epochPromise',
   instance: BASE_INSTANCE,
   ballot: inBallot,
   accepted,
 });
-export const accept = (inBallot: Ballot, document: Uint8Array): PaxosMessage => ({
+export const accept = (inBallot: TopologyBallot, document: Uint8Array): PaxosMessage => ({
   kind: 'epochAccept',
   instance: BASE_INSTANCE,
   ballot: inBallot,
   document,
 });
-export const accepted = (inBallot: Ballot): PaxosMessage => ({
+export const accepted = (inBallot: TopologyBallot): PaxosMessage => ({
   kind: 'epochAccepted',
   instance: BASE_INSTANCE,
   ballot: inBallot,
 });
-export const refused = (inBallot: Ballot, promised: Ballot): PaxosMessage => ({
+export const refused = (inBallot: TopologyBallot, promised: TopologyBallot): PaxosMessage => ({
   kind: 'epochRefused',
   instance: BASE_INSTANCE,
   ballot: inBallot,
@@ -75,7 +75,7 @@ export class Node {
     return this.paxos.receive(from, message, nowMs);
   }
 
-  vote(topology: Topology = BASE): Vote {
+  vote(topology: Topology = BASE): AcceptorState {
     return readVote(this.store, instanceOf(topology));
   }
 
@@ -99,7 +99,7 @@ export const sentMessages = ({ outbound }: PaxosOutcome) =>
   outbound.map(({ to, message }) => ({ to, ...message }));
 export const kinds = ({ outbound }: PaxosOutcome) =>
   outbound.map(({ to, message }) => `${message.kind} to ${to}`);
-export const ballotIn = ({ outbound }: PaxosOutcome): Ballot => {
+export const ballotIn = ({ outbound }: PaxosOutcome): TopologyBallot => {
   const message = must(outbound[0], 'a message was sent').message;
   return must('ballot' in message ? message.ballot : undefined, 'the message has a ballot');
 };

@@ -3,7 +3,7 @@ import type { Acceptance, PaxosMessage } from '@circlet/shared/protocol/node-nod
 import { decodeTopology, encodeTopology, Ring, type Topology } from '@circlet/shared/ring/topology.ts';
 import { DIGEST_KEY } from '../one-key.ts';
 import { diskOf } from '../ring.ts';
-import { readVote, type Vote, type VoteStore } from '../../src/core/paxos/acceptor.ts';
+import { readVote, type AcceptorState, type VoteStore } from '../../src/core/paxos/acceptor.ts';
 import { sameBallot } from '../../src/core/paxos/ballot.ts';
 import { TopologyPaxos } from '../../src/core/paxos/topology-paxos.ts';
 import type { PaxosOutcome, ProposalRefusal, PaxosVerdict } from '../../src/core/paxos/contract.ts';
@@ -91,7 +91,7 @@ export class PaxosPod {
     return this.ring.topology.epoch;
   }
 
-  get vote(): Vote {
+  get vote(): AcceptorState {
     return readVote(this.store, { epoch: this.epoch, topology: this.ring.digest });
   }
 

@@ -11,13 +11,13 @@ import { TopologyChanges } from './changes.ts';
 import type { TopologyChange } from './operator-requests.ts';
 import type { CoordinatorResponse } from '../responses.ts';
 import { TOPOLOGY } from '../../../testing/scripted-env.ts';
-import { type CoordinatorTimer, Cycle } from '../cycle.ts';
+import { type CoordinatorTimer, CoordinatorCycle } from '../cycle.ts';
 
 const JOIN: TopologyChange = { verb: 'join', names: ['f'], weight: 0 };
 const DIGEST = 'd'.repeat(16);
 
 /** A step in which the test plays the members, the clock and the operators. */
-class FakeStep extends Cycle {
+class FakeStep extends CoordinatorCycle {
   readonly cluster = 'test';
   proposers: string[] | undefined = ['a', 'b', 'c'];
   readonly sent: { readonly to: string; readonly request: ChangeRequestMessage }[] = [];

@@ -2,7 +2,7 @@ import type { ChangeResponse } from '@circlet/shared/protocol/operator-node/chan
 import type { Message } from '@circlet/shared/protocol/message.ts';
 import { decodeTopology } from '@circlet/shared/ring/topology.ts';
 import type { ClusterState } from '../cluster/cluster-state.ts';
-import type { Cycle } from '../cycle.ts';
+import type { CoordinatorCycle } from '../cycle.ts';
 import type { TopologyChangeRequest, TopologyChangeResponse } from './operator-requests.ts';
 
 interface PendingChange {
@@ -28,7 +28,7 @@ const TIMEOUT_MS = 10_000;
  *                      waiting for a, b --response from either, or none within 10 s--> idle
  */
 export class TopologyChanges {
-  private readonly cycle: Cycle;
+  private readonly cycle: CoordinatorCycle;
   private readonly clusterState: Pick<ClusterState, 'cluster' | 'proposers'>;
   private pending: PendingChange | undefined;
   /**
@@ -38,7 +38,7 @@ export class TopologyChanges {
   /** The number of the latest timer. Earlier timers are ignored. */
   private timer = 0;
 
-  constructor(cycle: Cycle, clusterState: Pick<ClusterState, 'cluster' | 'proposers'>) {
+  constructor(cycle: CoordinatorCycle, clusterState: Pick<ClusterState, 'cluster' | 'proposers'>) {
     this.cycle = cycle;
     this.clusterState = clusterState;
   }

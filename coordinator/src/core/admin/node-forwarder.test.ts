@@ -5,10 +5,10 @@ import { beforeEach, expect, it } from 'vitest';
 import type { CoordinatorResponse } from '../responses.ts';
 import { NodeForwarder } from './node-forwarder.ts';
 import { DIGEST_KEY, TOPOLOGY } from '../../../testing/scripted-env.ts';
-import { type CoordinatorTimer, Cycle } from '../cycle.ts';
+import { type CoordinatorTimer, CoordinatorCycle } from '../cycle.ts';
 
 /** A step in which the test plays the storage nodes, the clock and the operators. */
-class FakeStep extends Cycle {
+class FakeStep extends CoordinatorCycle {
   ring: Ring | undefined = new Ring(TOPOLOGY, DIGEST_KEY);
   readonly gone = new Set<string>();
   readonly sent: { readonly to: string; readonly request: Message }[] = [];

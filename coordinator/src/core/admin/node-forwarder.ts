@@ -2,7 +2,7 @@ import { NODES_MAX } from '@circlet/shared/protocol/limits.ts';
 import type { Message } from '@circlet/shared/protocol/message.ts';
 import type { NodeResponse, NoResponse } from './operator-requests.ts';
 import type { ClusterState } from '../cluster/cluster-state.ts';
-import type { Cycle } from '../cycle.ts';
+import type { CoordinatorCycle } from '../cycle.ts';
 
 interface Pending {
   readonly requestId: number;
@@ -22,12 +22,16 @@ export const INQUIRY_LIMITS: Limits = { pendingMax: 3 * NODES_MAX, timeoutMs: 4_
 
 /** Forwards requests that one storage node answers: about hints, backups, its release, or counts of keys. */
 export class NodeForwarder {
-  private readonly cycle: Cycle;
+  private readonly cycle: CoordinatorCycle;
   private readonly clusterState: Pick<ClusterState, 'ring' | 'isUsable'>;
   private readonly limits: Limits;
   private readonly pending = new Map<number, Pending>();
 
-  constructor(cycle: Cycle, clusterState: Pick<ClusterState, 'ring' | 'isUsable'>, limits = OPERATOR_LIMITS) {
+  constructor(
+    cycle: CoordinatorCycle,
+    clusterState: Pick<ClusterState, 'ring' | 'isUsable'>,
+    limits = OPERATOR_LIMITS,
+  ) {
     this.cycle = cycle;
     this.limits = limits;
     this.clusterState = clusterState;

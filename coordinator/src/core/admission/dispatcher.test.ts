@@ -6,13 +6,13 @@ import { Dispatcher, LARGE_BYTES_MAX, type Needs } from './dispatcher.ts';
 import type { ClusterState } from '../cluster/cluster-state.ts';
 import { Failed } from '../flow/flow.ts';
 import { Scheduler } from '../flow/scheduler.ts';
-import { Cycle } from '../cycle.ts';
+import { CoordinatorCycle } from '../cycle.ts';
 
 const MIB = 1024 * 1024;
 const TENANT = { caller: 'app', bucket: 'photos' };
 
 function rig(bytesMax: number) {
-  const cycle = new Cycle();
+  const cycle = new CoordinatorCycle();
   const admission = new Admission({ bytesMax });
   const scheduler = new Scheduler(cycle);
   // Without owners, no request waits for a window.

@@ -2,13 +2,13 @@
 
 import { must } from '@circlet/shared/assert.ts';
 import { expect, it } from 'vitest';
-import type { Cycle } from '../cycle.ts';
+import type { CoordinatorCycle } from '../cycle.ts';
 import { Admission } from './admission.ts';
 import { QuietTenants } from './quiet-tenants.ts';
 
 function setUp() {
   const [cycle, admission] = [{ nowMs: 0 }, new Admission()];
-  const quiet = new QuietTenants(cycle as Cycle, admission.places);
+  const quiet = new QuietTenants(cycle as CoordinatorCycle, admission.places);
   let ids = 0;
   const send = (bucket: string, caller = '') => {
     const request = { tenant: { caller, bucket }, places: 1, isForRegistry: false };

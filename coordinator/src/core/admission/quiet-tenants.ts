@@ -1,4 +1,4 @@
-import type { Cycle } from '../cycle.ts';
+import type { CoordinatorCycle } from '../cycle.ts';
 import type { Ticket } from './admission.ts';
 import type { Capacity } from './capacity.ts';
 import { isOfLockOwners, type Tenant } from './tenant.ts';
@@ -21,7 +21,7 @@ const CROWDED_MS = 100;
  * flood some throughput, which it has again when it is alone.
  */
 export class QuietTenants {
-  private readonly cycle: Cycle;
+  private readonly cycle: CoordinatorCycle;
   private readonly places: Capacity;
   /** The applications that were busy in this period of {@link HOLD_MS}, and in the one before. */
   private busy = { now: new Set<string>(), before: new Set<string>(), sinceMs: 0 };
@@ -29,7 +29,7 @@ export class QuietTenants {
   private shortUntilMs = Number.NEGATIVE_INFINITY;
   private crowdedUntilMs = Number.NEGATIVE_INFINITY;
 
-  constructor(cycle: Cycle, places: Capacity) {
+  constructor(cycle: CoordinatorCycle, places: Capacity) {
     this.cycle = cycle;
     this.places = places;
   }

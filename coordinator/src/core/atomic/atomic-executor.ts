@@ -8,7 +8,7 @@ import { tenantOf } from '../admission/tenant.ts';
 import { Failed, type Flow } from '../flow/flow.ts';
 import type { Scheduler } from '../flow/scheduler.ts';
 import type { ActiveRequests } from '../request/active-requests.ts';
-import type { Cycle } from '../cycle.ts';
+import type { CoordinatorCycle } from '../cycle.ts';
 import type { AtomicKeys, Decided } from './atomic-keys.ts';
 import type { AtomicRequest, AtomicResult } from './contract.ts';
 import { failed } from './results.ts';
@@ -16,12 +16,12 @@ import { scopeOf } from './scope.ts';
 
 /** Runs the requests for single atomic keys, within the same limits as those for ordinary keys. */
 export class AtomicExecutor {
-  private readonly cycle: Cycle;
+  private readonly cycle: CoordinatorCycle;
   private readonly scheduler: Scheduler;
   private readonly requests: ActiveRequests;
   private readonly keys: AtomicKeys;
 
-  constructor(cycle: Cycle, scheduler: Scheduler, requests: ActiveRequests, keys: AtomicKeys) {
+  constructor(cycle: CoordinatorCycle, scheduler: Scheduler, requests: ActiveRequests, keys: AtomicKeys) {
     this.cycle = cycle;
     this.scheduler = scheduler;
     this.requests = requests;

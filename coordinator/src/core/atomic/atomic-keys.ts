@@ -8,7 +8,7 @@ import type { Scheduler } from '../flow/scheduler.ts';
 import type { ActiveRequests } from '../request/active-requests.ts';
 import { unsent } from '../request/run.ts';
 import type { Operations } from '../rpc/operations.ts';
-import type { Cycle } from '../cycle.ts';
+import type { CoordinatorCycle } from '../cycle.ts';
 import { commandOf } from './command.ts';
 import type { AtomicAction, AtomicResult, AtomicWriteAction } from './contract.ts';
 import { Lanes } from './lanes.ts';
@@ -33,11 +33,16 @@ export class AtomicKeys {
   readonly registers: Registers;
   readonly settler: Settler;
   readonly lanes = new Lanes();
-  private readonly cycle: Cycle;
+  private readonly cycle: CoordinatorCycle;
   private readonly scheduler: Scheduler;
   private readonly operations: Operations;
 
-  constructor(cycle: Cycle, scheduler: Scheduler, operations: Operations, requests: ActiveRequests) {
+  constructor(
+    cycle: CoordinatorCycle,
+    scheduler: Scheduler,
+    operations: Operations,
+    requests: ActiveRequests,
+  ) {
     this.cycle = cycle;
     this.scheduler = scheduler;
     this.operations = operations;

@@ -10,14 +10,14 @@ import { decodeBody, encodeBody, NO_META } from '../request/body.ts';
 import type { Command } from '../rpc/operation.ts';
 import type { AtomicAction, AtomicCondition, RequestIdentity, StepAction } from './contract.ts';
 import { tagsIn } from './etag.ts';
-import { NO_WRITER, type Writer } from './lanes.ts';
+import { NO_WRITER, type ReceiptIdentity } from './lanes.ts';
 import type { Scope } from './scope.ts';
 
 export function commandOf(
   { atMs, timeoutMs }: Scope,
   key: FullKey,
   action: AtomicAction | StepAction,
-  { identity, lane, number }: Writer = NO_WRITER,
+  { identity, lane, number }: ReceiptIdentity = NO_WRITER,
 ): Command {
   const write = action.kind === 'get' ? undefined : action;
   const { condition, tags, ifRevision } = conditionFieldsOf(write?.condition);
@@ -50,7 +50,7 @@ export interface StepFields {
     | StepAction
     | Hold
     | { readonly kind: 'check'; readonly condition: AtomicCondition | undefined };
-  readonly writer?: Writer;
+  readonly writer?: ReceiptIdentity;
   readonly turn?: Turn | undefined;
   /** For the commit and the applies of a group. */
   readonly updates?: readonly Update[] | undefined;

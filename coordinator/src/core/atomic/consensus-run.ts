@@ -9,7 +9,7 @@ import { majorityOfOwners } from '../request/quorum.ts';
 import type { Command } from '../rpc/operation.ts';
 import type { Operations } from '../rpc/operations.ts';
 import type { OperationSubject, StepLabel } from '../rpc/report.ts';
-import type { Cycle } from '../cycle.ts';
+import type { CoordinatorCycle } from '../cycle.ts';
 import { endsTransaction, isRead } from './command.ts';
 import { type Chosen, ConsensusOperation, type ConsensusReport, type Suspension } from './consensus.ts';
 import type { KnownLeads } from './known-leads.ts';
@@ -17,7 +17,7 @@ import type { Scope } from './scope.ts';
 
 /** What the runs of one coordinator share. */
 export interface ConsensusEnv {
-  readonly cycle: Cycle;
+  readonly cycle: CoordinatorCycle;
   readonly operations: Operations;
   readonly requests: ActiveRequests;
   readonly knownLeads: KnownLeads;

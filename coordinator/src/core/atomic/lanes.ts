@@ -4,16 +4,16 @@ import type { Flow } from '../flow/flow.ts';
 import type { RequestIdentity } from './contract.ts';
 
 /** Identifies a write in its key's receipts: by the client's identity, or else by a lane and a number (rule 29). */
-export interface Writer {
+export interface ReceiptIdentity {
   readonly identity: RequestIdentity | undefined;
   readonly lane: number;
   readonly number: number;
 }
 
-export const NO_WRITER: Writer = { identity: undefined, lane: 0, number: 0 };
+export const NO_WRITER: ReceiptIdentity = { identity: undefined, lane: 0, number: 0 };
 
 export interface Lane {
-  readonly writer: Writer;
+  readonly writer: ReceiptIdentity;
   release(): void;
 }
 
@@ -32,7 +32,7 @@ export class Lanes {
   *asWriter<T>(
     key: FullKey,
     identity: RequestIdentity | undefined,
-    write: (writer: Writer) => Flow<T>,
+    write: (writer: ReceiptIdentity) => Flow<T>,
   ): Flow<T> {
     if (identity !== undefined) return yield* write({ identity, lane: 0, number: 0 });
     const lane = this.take(key);

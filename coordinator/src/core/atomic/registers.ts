@@ -12,7 +12,7 @@ import { majorityOfOwners } from '../request/quorum.ts';
 import type { Command } from '../rpc/operation.ts';
 import type { Operations } from '../rpc/operations.ts';
 import type { StepLabel } from '../rpc/report.ts';
-import type { Cycle } from '../cycle.ts';
+import type { CoordinatorCycle } from '../cycle.ts';
 import { commandOf, isRead } from './command.ts';
 import { ConsensusRun, type ConsensusEnv } from './consensus-run.ts';
 import { KnownLeads } from './known-leads.ts';
@@ -28,12 +28,12 @@ export interface ProposeOptions {
 
 /** Linearizable operations on the register of one atomic key (rules 26 to 31). They show an intent, and do not resolve it. */
 export class Registers {
-  private readonly cycle: Cycle;
+  private readonly cycle: CoordinatorCycle;
   private readonly operations: Operations;
   private readonly requests: ActiveRequests;
   private readonly consensusEnv: ConsensusEnv;
 
-  constructor(cycle: Cycle, operations: Operations, requests: ActiveRequests) {
+  constructor(cycle: CoordinatorCycle, operations: Operations, requests: ActiveRequests) {
     this.cycle = cycle;
     this.operations = operations;
     this.requests = requests;

@@ -3,14 +3,14 @@ import type { FullKey } from '@circlet/shared/ring/key.ts';
 import type { Commit, Intent } from '@circlet/shared/transaction/intent.ts';
 import { callback, caught, type Failed, type Flow, unlessFailed } from '../flow/flow.ts';
 import type { Scheduler } from '../flow/scheduler.ts';
-import type { Cycle } from '../cycle.ts';
+import type { CoordinatorCycle } from '../cycle.ts';
 import { commandOfStep, type StepFields } from './command.ts';
 import type { Registers } from './registers.ts';
 import type { Voted } from './results.ts';
 import { settlingScope } from './scope.ts';
 
 /** An intent on a key. */
-export type Held = Commit['others'][number];
+export type HeldIntent = Commit['others'][number];
 type Transaction = Pick<Intent, 'primary' | 'id' | 'updates'>;
 
 /** The pauses between two reads of a key that a request waits for. They grow with the wait. */
@@ -18,13 +18,13 @@ const POLL_MS = { min: 1, max: 50 };
 
 /** Ends intents, the coordinator's own and those that others have left (rule 49). */
 export class Settler {
-  private readonly cycle: Cycle;
+  private readonly cycle: CoordinatorCycle;
   private readonly scheduler: Scheduler;
   private readonly registers: Registers;
   /** One flow watches an intent for all requests, and one applies a transaction for all its keys. */
   private readonly waiting = new Map<string, ((result: void | Failed) => void)[]>();
 
-  constructor(cycle: Cycle, scheduler: Scheduler, registers: Registers) {
+  constructor(cycle: CoordinatorCycle, scheduler: Scheduler, registers: Registers) {
     this.cycle = cycle;
     this.scheduler = scheduler;
     this.registers = registers;
@@ -71,7 +71,7 @@ export class Settler {
    * Asks the primary to abort, and ends these intents as it has decided. If the primary is silent, this fails and ends none:
    * it may have committed, and dropping an intent would then undo half of an acknowledged transaction (rule 44).
    */
-  *settle(transaction: Transaction, held: readonly Held[]): Flow<'applied' | 'dropped'> {
+  *settle(transaction: Transaction, held: readonly HeldIntent[]): Flow<'applied' | 'dropped'> {
     const { primary, id } = transaction;
     const abort = yield* this.run(primary, { kind: 'abort', id, refusal: undefined });
     const { commit, updates } = (abort.reply.verdict === 'committed' ? abort.value.intent : undefined) ?? {};
@@ -92,7 +92,7 @@ export class Settler {
     commit: Commit,
     onSending?: (key: FullKey) => void,
   ): Flow<void> {
-    const applyTo = ({ key, mark }: Held): Flow<Voted> => {
+    const applyTo = ({ key, mark }: HeldIntent): Flow<Voted> => {
       onSending?.(key);
       const own = updates?.filter((update) => update.mark === mark);
       return this.run(key, { kind: 'apply', mark, revision: commit.revision }, { updates: own });
@@ -102,7 +102,7 @@ export class Settler {
   }
 
   /** The caller knows that no commit will ever name these intents. */
-  *drop(held: readonly Held[], turn?: Turn): Flow<void> {
+  *drop(held: readonly HeldIntent[], turn?: Turn): Flow<void> {
     const drops = held.map(({ key, mark }) => this.run(key, { kind: 'drop', mark }, { turn }));
     (yield* this.scheduler.all(drops)).forEach(unlessFailed);
   }

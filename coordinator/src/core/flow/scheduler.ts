@@ -1,4 +1,4 @@
-import type { Cycle } from '../cycle.ts';
+import type { CoordinatorCycle } from '../cycle.ts';
 import { callback, caught, type Failed, type Flow } from './flow.ts';
 
 /** A part of a watch or a lock that has work to do when something has happened to it. */
@@ -12,13 +12,13 @@ export interface Task {
  * and a stream gets all that one event brings in one batch.
  */
 export class Scheduler {
-  private readonly cycle: Cycle;
+  private readonly cycle: CoordinatorCycle;
   private due: (() => void)[] = [];
   private readonly dueTasks = new Set<Task>();
   private readonly timers = new Map<number, () => void>();
   private lastTimer = 0;
 
-  constructor(cycle: Cycle) {
+  constructor(cycle: CoordinatorCycle) {
     this.cycle = cycle;
   }
 

@@ -3,7 +3,13 @@ import { compareBytes } from '@circlet/shared/codec/bytes.ts';
 import { ListOrder } from '@circlet/shared/protocol/coordinator-node/list-order.ts';
 import { isGone, type ListedName } from '@circlet/shared/protocol/coordinator-node/listing.ts';
 import type { NodeView } from '../cluster/node-view.ts';
-import type { OperationEnv, Operation, OutgoingRequest, Reply, RequestFailure } from '../rpc/operation.ts';
+import type {
+  OperationEnv,
+  Operation,
+  OutgoingRequest,
+  NodeReply,
+  RequestFailure,
+} from '../rpc/operation.ts';
 import { OwnerWait } from '../rpc/owner-wait.ts';
 import { countFor, downAfterOf } from '../request/quorum.ts';
 import { coverWith } from './cover.ts';
@@ -105,7 +111,7 @@ export class ListOperation implements Operation {
     this.begin(env);
   }
 
-  onReply(env: OperationEnv, node: string, requestId: number, reply: Reply): void {
+  onReply(env: OperationEnv, node: string, requestId: number, reply: NodeReply): void {
     const scan = this.scans.find(({ pending }) => pending?.id === requestId);
     if (reply.kind !== 'listReply' || scan?.node !== node) return;
     scan.pending = undefined;

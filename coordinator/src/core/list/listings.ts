@@ -1,7 +1,7 @@
 import { weightOfListing } from '../admission/costs.ts';
 import { tenantOf } from '../admission/tenant.ts';
 import type { Ticket } from '../admission/admission.ts';
-import type { Cycle } from '../cycle.ts';
+import type { CoordinatorCycle } from '../cycle.ts';
 import { callback, Failed, type Flow } from '../flow/flow.ts';
 import type { Scheduler } from '../flow/scheduler.ts';
 import type { ActiveRequests } from '../request/active-requests.ts';
@@ -11,12 +11,17 @@ import type { ListRequest, ListResponse } from './page.ts';
 
 /** Runs a {@link ListOperation} for each list request. */
 export class Listings {
-  private readonly cycle: Cycle;
+  private readonly cycle: CoordinatorCycle;
   private readonly scheduler: Scheduler;
   private readonly operations: Operations;
   private readonly requests: ActiveRequests;
 
-  constructor(cycle: Cycle, scheduler: Scheduler, operations: Operations, requests: ActiveRequests) {
+  constructor(
+    cycle: CoordinatorCycle,
+    scheduler: Scheduler,
+    operations: Operations,
+    requests: ActiveRequests,
+  ) {
     this.cycle = cycle;
     this.scheduler = scheduler;
     this.operations = operations;

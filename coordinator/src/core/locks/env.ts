@@ -3,7 +3,7 @@ import type { AtomicAction, AtomicResult, AtomicValue } from '../atomic/contract
 import type { Scope } from '../atomic/scope.ts';
 import type { Scheduler } from '../flow/scheduler.ts';
 import type { Origin } from '../request/origin.ts';
-import type { Cycle } from '../cycle.ts';
+import type { CoordinatorCycle } from '../cycle.ts';
 import type { WatchBatch } from '../watch/contract.ts';
 import type { LockAction, LockResponse } from './contract.ts';
 
@@ -21,7 +21,7 @@ export interface AtomicOutcome {
 
 /** What a lock needs of the coordinator. */
 export interface LockEnv {
-  readonly cycle: Cycle;
+  readonly cycle: CoordinatorCycle;
   readonly scheduler: Scheduler;
   run(operation: KeyOperation, done: (outcome: AtomicOutcome) => void): void;
   /** Watches a key, and returns the function that ends the watch. */

@@ -18,7 +18,7 @@ import {
   type Free,
   freeing,
   granting,
-  type Held,
+  type HeldLock,
   holderOf,
   isHeld,
   type KeyPhase,
@@ -76,7 +76,7 @@ export class Lock {
   private readonly ownerRequests = new Set<OwnerRequest>();
   private key: KeyPhase = { kind: 'unknown' };
   /** Who had the lock last. The places up to its own have had their turn, unless it was out of turn. */
-  private lastOwner: Held | undefined;
+  private lastOwner: HeldLock | undefined;
   /** An older view of the queue may show an owner that was out of turn as a waiter. */
   private outOfTurnUntilMs = Number.NEGATIVE_INFINITY;
   private running: Operation | undefined;
@@ -249,7 +249,7 @@ export class Lock {
     return { action: { kind: 'get' }, serves: unanswered ? [unanswered] : [] };
   }
 
-  private writeWhileHeld(key: Held): Operation | undefined {
+  private writeWhileHeld(key: HeldLock): Operation | undefined {
     const { waiters, queue } = this;
     const request = [...this.ownerRequests].find((each) => concerns(each, key));
     if (request?.action.kind === 'renew')
@@ -299,7 +299,7 @@ export class Lock {
    * Ends an ownership with one write that makes the first waiter the owner. The key is then never free, so no newcomer
    * overtakes. Returns undefined while it waits for the queue.
    */
-  private handover(key: Held, sinceMs: number, release?: OwnerRequest): Operation | undefined {
+  private handover(key: HeldLock, sinceMs: number, release?: OwnerRequest): Operation | undefined {
     const isAsked = release !== undefined && concerns(release, key);
     assert(isAsked || key.kind === 'offered', 'only its owner ends an ownership');
     const { queue, waiters } = this;
@@ -333,7 +333,7 @@ export class Lock {
    * Only an owner that is in turn marks which places have been served. So before and after one that is not, they are
    * removed first. Returns false while it waits for the queue.
    */
-  private clearForReserved({ contender, holder }: Held, sinceMs: number): boolean {
+  private clearForReserved({ contender, holder }: HeldLock, sinceMs: number): boolean {
     const { queue } = this;
     if (isOutOfTurn(holder)) {
       // A coordinator that has missed this ownership may still take the contender for a waiter.
@@ -349,7 +349,7 @@ export class Lock {
   }
 
   /** Without a queue, this coordinator's own waiters take turns, and once a second leave the lock to those of others. */
-  private nextWithoutQueue({ contender: owner }: Held): string | undefined {
+  private nextWithoutQueue({ contender: owner }: HeldLock): string | undefined {
     const { nowMs } = this.env.cycle;
     if (nowMs - this.leftToOthersMs < TURN_MS) return [...this.waiters.queued].find((each) => each !== owner);
     if (!this.queue.isAvailable) this.leftToOthersMs = nowMs;
@@ -368,7 +368,7 @@ export class Lock {
   }
 
   private grant(
-    over: Held | undefined,
+    over: HeldLock | undefined,
     contender: string,
     holder: string,
     release?: OwnerRequest,
@@ -422,7 +422,7 @@ export class Lock {
   }
 
   private renewal(
-    key: Held,
+    key: HeldLock,
     request: OwnerRequest,
     ttlSeconds: number,
     sent: HolderValue | undefined,

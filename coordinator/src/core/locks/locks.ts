@@ -11,7 +11,7 @@ import { scopeOf } from '../atomic/scope.ts';
 import { Failed } from '../flow/flow.ts';
 import type { Scheduler } from '../flow/scheduler.ts';
 import type { ActiveRequests } from '../request/active-requests.ts';
-import type { Cycle } from '../cycle.ts';
+import type { CoordinatorCycle } from '../cycle.ts';
 import type { Watches } from '../watch/watches.ts';
 import type { LockCancellation, LockRequest } from './contract.ts';
 import type { AtomicOutcome, LockEnv } from './env.ts';
@@ -25,7 +25,7 @@ export class Locks {
   private readonly locks = new Map<string, Lock>();
 
   constructor(
-    cycle: Cycle,
+    cycle: CoordinatorCycle,
     scheduler: Scheduler,
     requests: ActiveRequests,
     atomicKeys: AtomicKeys,

@@ -12,7 +12,7 @@ import { metaOfValue, valueInMeta } from './holder-value.ts';
  *    offered --grant--> owned
  *    any --its TTL ends--> free
  */
-export type KeyPhase = { readonly kind: 'unknown' } | Free | Held | Foreign;
+export type KeyPhase = { readonly kind: 'unknown' } | Free | HeldLock | Foreign;
 
 interface Seen {
   /** Zero if the key has no row. */
@@ -25,7 +25,7 @@ export interface Free extends Seen {
   readonly kind: 'free';
 }
 
-export interface Held extends Seen {
+export interface HeldLock extends Seen {
   /** `offered`: a handover that no coordinator has granted yet. A lock of an earlier client looks the same. */
   readonly kind: 'offered' | 'owned';
   readonly etag: string;
@@ -49,14 +49,14 @@ const TOKEN = 'token';
 /** The first write of an ownership cannot know its own revision, and stores this instead. */
 const OWN_REVISION = 'revision';
 
-export function isHeld(key: KeyPhase): key is Held {
+export function isHeld(key: KeyPhase): key is HeldLock {
   return key.kind === 'offered' || key.kind === 'owned';
 }
 
 export function phaseOf(
   { body, etag, revision, writtenAtMs, expiresAtMs }: AtomicValue,
   sinceMs: number,
-): Held | Foreign {
+): HeldLock | Foreign {
   const { meta, value } = decodeBody(body);
   const holder = holderIn(value);
   if (holder === undefined) return { kind: 'foreign', revision, sinceMs, expires: expiresAtMs !== undefined };
@@ -83,7 +83,7 @@ export function holderOf(key: KeyPhase): HolderView | undefined {
 
 /** Gives a holder its whole lease. It is a put, because a touch that arrives late could shorten a later lease. */
 export function granting(
-  over: Held | undefined,
+  over: HeldLock | undefined,
   holder: string,
   ttlSeconds: number,
   value: HolderValue | undefined,
@@ -96,16 +96,16 @@ export function granting(
   );
 }
 
-export function offering(over: Held, holder: string, ttlSeconds: number): AtomicAction {
+export function offering(over: HeldLock, holder: string, ttlSeconds: number): AtomicAction {
   return put(over, encodeBody({ ...JSON_TYPE, meta: NO_META, value: lockValue(holder) }), ttlSeconds);
 }
 
-export function freeing({ etag }: Held): AtomicAction {
+export function freeing({ etag }: HeldLock): AtomicAction {
   return { kind: 'delete', condition: { kind: 'matches', etags: [etag] }, identity: undefined };
 }
 
 /** Without an identity, all writes share the coordinator's one receipt (rule 29). */
-function put(over: Held | undefined, body: Uint8Array, ttlSeconds: number): AtomicAction {
+function put(over: HeldLock | undefined, body: Uint8Array, ttlSeconds: number): AtomicAction {
   const condition = over ? { kind: 'matches' as const, etags: [over.etag] } : { kind: 'absent' as const };
   return { kind: 'put', condition, identity: undefined, body, ttlSeconds };
 }

@@ -23,7 +23,7 @@ import type { AtomicOutcome, LockEnv } from './env.ts';
 export const PLACE_MS = 15_000;
 
 /** What this coordinator has yet to write about one place. */
-export type Change =
+export type PlaceChange =
   /** Takes or renews it until `untilMs` on the monotonic clock. With `toEnd`, it loses its position. */
   | { readonly kind: 'keep'; readonly untilMs: number; readonly toEnd: boolean }
   /** Keeps its position, without a turn, until this time in milliseconds since 1970. */
@@ -83,7 +83,7 @@ export class Queue {
   private view: View = { places: [], etag: undefined, seenMs: Number.NEGATIVE_INFINITY };
   private wantedSinceMs = Number.NEGATIVE_INFINITY;
   /** By contender, in order of arrival. A change stays here until its write has succeeded. */
-  private readonly changes = new Map<string, Change>();
+  private readonly changes = new Map<string, PlaceChange>();
   private isTouchDue = false;
   private writtenMs = Number.NEGATIVE_INFINITY;
   /** When the last timer for the end of a pause fires. */
@@ -161,7 +161,7 @@ export class Queue {
   }
 
   /** Replaces an unwritten change of the same place. */
-  change(id: string, change: Change): void {
+  change(id: string, change: PlaceChange): void {
     if (this.phase.kind !== 'unavailable') this.changes.set(id, change);
   }
 
@@ -211,7 +211,7 @@ export class Queue {
   private write(): void {
     const { places, etag } = this.view;
     const operations: PatchOperation[] = [];
-    const sent = new Map<string, Change>();
+    const sent = new Map<string, PlaceChange>();
     for (const [id, change] of this.changes) {
       if (change.kind === 'withdraw' && !this.ensureView(change.sinceMs)) continue;
       const own = this.operationsFor(id, change);
@@ -240,7 +240,7 @@ export class Queue {
     else this.run({ ...PATCH, patch: encodePatch(operations) }, sent);
   }
 
-  private operationsFor(id: string, change: Change): readonly PatchOperation[] {
+  private operationsFor(id: string, change: PlaceChange): readonly PatchOperation[] {
     const { atMs } = this.lock;
     if (change.kind === 'keep') {
       const leftMs = Math.ceil(change.untilMs - this.env.cycle.nowMs);
@@ -273,7 +273,7 @@ export class Queue {
     return ended.filter(isOutdated).map(({ id }) => id);
   }
 
-  private run(action: AtomicAction, sent?: ReadonlyMap<string, Change>): void {
+  private run(action: AtomicAction, sent?: ReadonlyMap<string, PlaceChange>): void {
     const { env, key, lock } = this;
     if (key === undefined) return;
     const beganMs = env.cycle.nowMs;
@@ -288,7 +288,7 @@ export class Queue {
     { result, after }: AtomicOutcome,
     { kind }: AtomicAction,
     seenMs: number,
-    sent?: ReadonlyMap<string, Change>,
+    sent?: ReadonlyMap<string, PlaceChange>,
   ): void {
     const { nowMs } = this.env.cycle;
     const value = after?.value;

@@ -2,7 +2,7 @@ import { assert, must } from '@circlet/shared/assert.ts';
 import { isOutOfTurn } from '@circlet/shared/atomic/lock-format.ts';
 import type { Acquire, HolderView, LockRequest, LockResult } from './contract.ts';
 import type { LockEnv, Pending } from './env.ts';
-import type { Held } from './ownership.ts';
+import type { HeldLock } from './ownership.ts';
 import { PLACE_MS, type Queue } from './queue.ts';
 
 export type Waiter = Pending<Acquire> & Pick<LockRequest, 'id'>;
@@ -140,13 +140,13 @@ export class Waiters {
   }
 
   /** Whether the last view of the queue has a waiter of this coordinator ahead of an owner that is in turn. */
-  isAnyPassedBy({ contender, holder }: Held): boolean {
+  isAnyPassedBy({ contender, holder }: HeldLock): boolean {
     const first = this.queue.places.find(({ id }) => id === contender || this.queued.has(id));
     return first !== undefined && first.id !== contender && !isOutOfTurn(holder);
   }
 
   /** Compares the places with a new view of the queue. Others can remove, overwrite or pass over a place. */
-  keepPlaces(owner: Held | undefined, isHeld: boolean, atMs: number): void {
+  keepPlaces(owner: HeldLock | undefined, isHeld: boolean, atMs: number): void {
     const { queue, env } = this;
     const positions = new Map(queue.places.map(({ id }, at) => [id, at]));
     const ownerAt =

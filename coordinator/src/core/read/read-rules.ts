@@ -10,7 +10,7 @@ import {
   readVerdict,
   type Shortfall,
   type Tally,
-  type Verdict,
+  type QuorumVerdict,
 } from '../request/quorum.ts';
 import type { ReadOptions } from './contract.ts';
 import type { Replies } from './replies.ts';
@@ -40,12 +40,12 @@ export class ReadRules {
     this.ownersNeeded = withoutOwners === 'proceed' ? r : ownersAwaited(r, topology.replicas);
   }
 
-  verdict(tally: Tally): Verdict {
+  verdict(tally: Tally): QuorumVerdict {
     return readVerdict(this.quorum, tally);
   }
 
   /** Whether the read could be answered, but by so few owners that it may miss an acknowledged write. */
-  lacksOwners({ kind }: Verdict, { owners }: Tally): boolean {
+  lacksOwners({ kind }: QuorumVerdict, { owners }: Tally): boolean {
     return owners < this.ownersNeeded && (kind === 'met' || this.mayDegrade);
   }
 

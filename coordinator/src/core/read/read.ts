@@ -3,7 +3,7 @@ import type { KeyState } from '@circlet/shared/causality/key-state.ts';
 import { type Failure, overloaded } from '../client.ts';
 import type { InStall } from '../cluster/node-view.ts';
 import { downAfterOf, type Shortfall } from '../request/quorum.ts';
-import type { Operation, OperationEnv, Reply, RequestFailure } from '../rpc/operation.ts';
+import type { Operation, OperationEnv, NodeReply, RequestFailure } from '../rpc/operation.ts';
 import { OwnerWait } from '../rpc/owner-wait.ts';
 import type { ReadOperationResult, ReadOptions } from './contract.ts';
 import { Queries } from './queries.ts';
@@ -59,7 +59,7 @@ export class ReadOperation implements Operation {
   }
 
   /** 2. Collect the replies. If they differ, ask the remaining owners too. */
-  onReply(env: OperationEnv, node: string, _requestId: number, reply: Reply): void {
+  onReply(env: OperationEnv, node: string, _requestId: number, reply: NodeReply): void {
     const contact = this.replies.contactOf(node);
     if (reply.kind === 'oversize') this.onOversize(env, reply.bytes);
     if (contact === undefined || reply.kind !== 'readReply') return;

@@ -12,7 +12,7 @@ import { ReadOperation, type ReadOperationResult } from '../read/read.ts';
 import type { Operation } from '../rpc/operation.ts';
 import type { Operations } from '../rpc/operations.ts';
 import type { OperationReport, ResultCode, OperationSubject } from '../rpc/report.ts';
-import type { Cycle } from '../cycle.ts';
+import type { CoordinatorCycle } from '../cycle.ts';
 import { type Origin, type RequestOrigin, tracedFor } from './origin.ts';
 import { majorityOfOwners, downAfterOf } from './quorum.ts';
 
@@ -30,7 +30,7 @@ export interface ReadAction {
   readonly reportedBy?: string | undefined;
 }
 
-export type Read = Exclude<ReadOperationResult, { readonly kind: 'failed' }>;
+export type CompletedRead = Exclude<ReadOperationResult, { readonly kind: 'failed' }>;
 
 export interface RequestLimits {
   readonly admission: Admission;
@@ -48,13 +48,13 @@ interface PendingRead {
   readonly action: ReadAction;
   readonly queriesAll: boolean;
   /** Undefined if the client already has its response, and the read continues only for read repair. */
-  readonly done: ((result: Read | Failed) => void) | undefined;
+  readonly done: ((result: CompletedRead | Failed) => void) | undefined;
 }
 
 /** The requests in progress, for ordinary and atomic keys alike. It admits their operations, and collects their reports. */
 export class ActiveRequests {
   readonly dispatcher: Dispatcher;
-  private readonly cycle: Cycle;
+  private readonly cycle: CoordinatorCycle;
   private readonly clusterState: ClusterState;
   private readonly operations: Operations;
   readonly admission: Admission;
@@ -63,7 +63,7 @@ export class ActiveRequests {
   private readonly reports = new Map<number, readonly OperationReport[]>();
 
   constructor(
-    cycle: Cycle,
+    cycle: CoordinatorCycle,
     scheduler: Scheduler,
     clusterState: ClusterState,
     operations: Operations,
@@ -142,8 +142,8 @@ export class ActiveRequests {
   }
 
   /** Reads a key, once there is memory for its row. */
-  read(origin: Origin, key: FullKey, action: ReadAction): Flow<Read> {
-    return callback<Read>((done) => {
+  read(origin: Origin, key: FullKey, action: ReadAction): Flow<CompletedRead> {
+    return callback<CompletedRead>((done) => {
       this.operations.hedges.earn();
       const queriesAll =
         origin !== 'internal' && (origin.isExplained === true || origin.isForRegistry === true);

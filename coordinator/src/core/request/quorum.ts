@@ -3,7 +3,7 @@ import { downAfterFor } from '../cluster/absence.ts';
 import type { Quorum, QuorumLevel, QuorumLevels } from '../client.ts';
 
 /** Whether a quorum is met. This file only counts; the read and write operations decide what to respond. */
-export type Verdict =
+export type QuorumVerdict =
   | { readonly kind: 'met' }
   | { readonly kind: 'pending' }
   | ({ readonly kind: 'impossible' } & Shortfall);
@@ -23,8 +23,8 @@ export interface Tally {
   readonly othersOpen: number;
 }
 
-const MET: Verdict = { kind: 'met' };
-const PENDING: Verdict = { kind: 'pending' };
+const MET: QuorumVerdict = { kind: 'met' };
+const PENDING: QuorumVerdict = { kind: 'pending' };
 
 /** Returns a count under another N. A plain number stays, but never exceeds N. */
 export function countFor(count: number, level: QuorumLevel | undefined, replicas: number): number {
@@ -90,15 +90,15 @@ export function ownersAwaited(count: number, replicas: number): number {
   return Math.min(count, majorityOf(replicas));
 }
 
-export function writeVerdict({ w, pw, sloppy }: Quorum, tally: Tally): Verdict {
+export function writeVerdict({ w, pw, sloppy }: Quorum, tally: Tally): QuorumVerdict {
   return verdict(w, pw, sloppy, tally);
 }
 
-export function readVerdict({ r, pr, sloppy }: Quorum, tally: Tally): Verdict {
+export function readVerdict({ r, pr, sloppy }: Quorum, tally: Tally): QuorumVerdict {
   return verdict(r, pr, sloppy, tally);
 }
 
-function verdict(any: number, owners: number, sloppy: boolean, tally: Tally): Verdict {
+function verdict(any: number, owners: number, sloppy: boolean, tally: Tally): QuorumVerdict {
   const got = tally.owners + (sloppy ? tally.others : 0);
   const open = tally.ownersOpen + (sloppy ? tally.othersOpen : 0);
   if (tally.owners + tally.ownersOpen < owners) {

@@ -8,7 +8,7 @@ import type { TouchRequest, WriteRequest } from './contract.ts';
 import type { ClientResponse } from '../responses.ts';
 import { caught, Failed, type Flow } from '../flow/flow.ts';
 import type { Written } from '../write/write.ts';
-import type { Read, ReadAction } from './active-requests.ts';
+import type { CompletedRead, ReadAction } from './active-requests.ts';
 import { lastWritten } from './last-write.ts';
 import { withTimeout } from './quorum.ts';
 
@@ -35,7 +35,7 @@ export class Interrupted extends Failed {
 
 /** What a run needs of its coordinator. */
 export interface RunEnv {
-  read(run: Run, action: ReadAction): Flow<Read>;
+  read(run: Run, action: ReadAction): Flow<CompletedRead>;
   write(run: Run, action: WriteAction): Flow<Written>;
   readonly etagKey: SipKey;
   /** Returns the monotonic time of the current event. */

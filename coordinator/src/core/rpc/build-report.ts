@@ -1,7 +1,7 @@
 import { isListRequest } from '@circlet/shared/protocol/coordinator-node/listing.ts';
 import { toHex } from '@circlet/shared/codec/bytes.ts';
 import { positionOf, vnodeOf } from '@circlet/shared/ring/position.ts';
-import type { OperationEnv, Reply, RequestFailure } from './operation.ts';
+import type { OperationEnv, NodeReply, RequestFailure } from './operation.ts';
 import type { SentRequest, OperationReport, NodeRole, ReplicaCall, OperationSubject } from './report.ts';
 
 export function buildReport(
@@ -57,7 +57,7 @@ function callOf(
 }
 
 /** Summarises a reply or a failure in one word. */
-export function outcomeName(outcome: Reply | RequestFailure): string {
+export function outcomeName(outcome: NodeReply | RequestFailure): string {
   if (typeof outcome === 'string') return outcome;
   switch (outcome.kind) {
     case 'leadReply':
@@ -78,7 +78,7 @@ export function outcomeName(outcome: Reply | RequestFailure): string {
 }
 
 /** Returns a prefix of the digest, long enough to show which replicas differ. */
-function digestIn(outcome: Reply | RequestFailure | undefined): string | undefined {
+function digestIn(outcome: NodeReply | RequestFailure | undefined): string | undefined {
   if (typeof outcome !== 'object' || outcome.kind !== 'readReply' || outcome.content === 'absent')
     return undefined;
   return toHex(Uint8Array.from(outcome.digest.slice(0, 4), (byte) => byte.charCodeAt(0)));

@@ -66,7 +66,7 @@ export function statePartsOf({
 
 const NO_PARTS: readonly KeyState[] = [];
 
-export type Reply =
+export type NodeReply =
   | StateReply<'leadReply'>
   | MessageOf<'mergeReply'>
   | StateReply<'readReply'>
@@ -101,7 +101,7 @@ export interface Operation {
   readonly allowance?: number | undefined;
   readonly isTouch?: boolean;
   begin(env: OperationEnv): void;
-  onReply(env: OperationEnv, node: string, requestId: number, reply: Reply): void;
+  onReply(env: OperationEnv, node: string, requestId: number, reply: NodeReply): void;
   onFailure(env: OperationEnv, node: string, requestId: number, failure: RequestFailure): void;
   /**
    * Reports that the node has restarted, so its earlier boot may have executed the request before it stopped.

@@ -1,7 +1,7 @@
 import type { TransactionStep } from '@circlet/shared/protocol/coordinator-node/transaction-step.ts';
 import type { FullKey } from '@circlet/shared/ring/key.ts';
 import type { Failure, Quorum } from '../client.ts';
-import type { OutgoingRequest, Reply, RequestFailure } from './operation.ts';
+import type { OutgoingRequest, NodeReply, RequestFailure } from './operation.ts';
 import type { SkipReason } from '../cluster/node-view.ts';
 
 /**
@@ -16,7 +16,7 @@ export interface SentRequest {
   readonly sentMs: number;
   /** Both are undefined until the request is replied to, refused or found undeliverable. */
   repliedMs: number | undefined;
-  outcome: Reply | RequestFailure | undefined;
+  outcome: NodeReply | RequestFailure | undefined;
 }
 
 /**
@@ -30,7 +30,7 @@ export interface OperationReport {
   readonly replicas: number;
   readonly quorum: Quorum;
   /** The candidate nodes in preference order: the write replicas, then the fallbacks. */
-  readonly nodes: readonly Candidate[];
+  readonly nodes: readonly ReportedNode[];
   readonly calls: readonly ReplicaCall[];
   /** For a read: the owners that get read repair. Later replies may reveal more. */
   readonly repairs: readonly string[];
@@ -44,7 +44,7 @@ export interface StepLabel {
   readonly operation: number;
 }
 
-export interface Candidate {
+export interface ReportedNode {
   readonly node: string;
   readonly role: NodeRole;
   readonly skipped: SkipReason | undefined;

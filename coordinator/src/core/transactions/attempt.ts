@@ -11,10 +11,10 @@ import type { FullKey } from '@circlet/shared/ring/key.ts';
 import type { Commit, Intent, Update } from '@circlet/shared/transaction/intent.ts';
 import { bytesOfList } from '@circlet/shared/transaction/steps.ts';
 import { commandOfStep, type StepFields } from '../atomic/command.ts';
-import type { Writer } from '../atomic/lanes.ts';
+import type { ReceiptIdentity } from '../atomic/lanes.ts';
 import type { Voted } from '../atomic/results.ts';
 import { clockFor, type Scope, settlingScope } from '../atomic/scope.ts';
-import type { Held } from '../atomic/settler.ts';
+import type { HeldIntent } from '../atomic/settler.ts';
 import { contended } from '../client.ts';
 import { caught, Failed, type Flow, unlessFailed } from '../flow/flow.ts';
 import { unsent } from '../request/run.ts';
@@ -28,7 +28,7 @@ export interface AttemptOptions {
   readonly operations: readonly TransactionOperation[];
   /** The position of the operation whose key holds the decision. */
   readonly primary: number;
-  readonly writer: Writer;
+  readonly writer: ReceiptIdentity;
   readonly trace: string;
   /** How many attempts the request has made before. */
   readonly number: number;
@@ -246,13 +246,13 @@ export class Attempt {
     return must(this.values[this.primary]?.intent, 'the primary is prepared first').mark;
   }
 
-  private get held(): readonly Held[] {
+  private get held(): readonly HeldIntent[] {
     return this.values.flatMap(({ intent }, i) =>
       intent === undefined ? [] : { key: this.operationAt(i).key, mark: intent.mark },
     );
   }
 
-  private get heldBesidesPrimary(): readonly Held[] {
+  private get heldBesidesPrimary(): readonly HeldIntent[] {
     return this.held.filter(({ mark }) => mark !== this.id);
   }
 

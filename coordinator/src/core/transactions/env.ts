@@ -5,7 +5,7 @@ import type { AtomicKeys } from '../atomic/atomic-keys.ts';
 import type { Scope } from '../atomic/scope.ts';
 import type { Flow } from '../flow/flow.ts';
 import type { Scheduler } from '../flow/scheduler.ts';
-import type { Cycle } from '../cycle.ts';
+import type { CoordinatorCycle } from '../cycle.ts';
 import type { AttemptReport, TransactionRequest, TransactionResult } from './contract.ts';
 import type { KeyQueues } from './key-queues.ts';
 
@@ -28,7 +28,7 @@ export interface Share {
 
 /** What the transactions of one coordinator share. */
 export interface TransactionEnv {
-  readonly cycle: Cycle;
+  readonly cycle: CoordinatorCycle;
   readonly scheduler: Scheduler;
   readonly keys: AtomicKeys;
   readonly dispatcher: Dispatcher;

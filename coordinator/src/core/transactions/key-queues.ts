@@ -2,7 +2,7 @@ import { must } from '@circlet/shared/assert.ts';
 import { latin1 } from '@circlet/shared/codec/bytes.ts';
 import type { FullKey } from '@circlet/shared/ring/key.ts';
 import { TRANSACTION_KEYS_MAX } from '@circlet/shared/transaction/limits.ts';
-import { Pace } from './pace.ts';
+import { QueuePace } from './pace.ts';
 
 /**
  * Whether a transaction may be in a group. It never returns to an earlier state.
@@ -30,7 +30,7 @@ interface KeyQueue<T> {
   running: QueueEntry<T> | undefined;
   /** In order of arrival. */
   readonly waiting: Set<QueueEntry<T>>;
-  readonly pace: Pace;
+  readonly pace: QueuePace;
 }
 
 /** A key is busy if so many wait for it, and at least this share of those that wait for the busiest key of its group. */
@@ -62,7 +62,7 @@ export class KeyQueues<T> {
   }
 
   /** Returns the pace of the entry's busiest key, if others wait for that. */
-  paceOf({ names }: QueueEntry<T>): Pace | undefined {
+  paceOf({ names }: QueueEntry<T>): QueuePace | undefined {
     let busiest: KeyQueue<T> | undefined;
     for (const name of names) {
       const queue = this.queueOf(name);
@@ -76,7 +76,11 @@ export class KeyQueues<T> {
     const names = new Set(keys.map((key) => latin1(key)));
     const entry = { number: ++this.lastNumber, names, borrowed: [], transaction, grouping, isRunning: false };
     for (const name of names) {
-      const queue = this.queues.get(name) ?? { running: undefined, waiting: new Set(), pace: new Pace() };
+      const queue = this.queues.get(name) ?? {
+        running: undefined,
+        waiting: new Set(),
+        pace: new QueuePace(),
+      };
       queue.waiting.add(entry);
       this.queues.set(name, queue);
     }

@@ -1,7 +1,7 @@
 // @rule 54
 import { expect, it } from 'vitest';
 import { scopeOf } from '../atomic/scope.ts';
-import { Pace } from './pace.ts';
+import { QueuePace } from './pace.ts';
 
 it.each([
   ['begins if it would end in time', [300, 300], 490, false],
@@ -10,13 +10,13 @@ it.each([
   ['does not count on one fast attempt', [300, 300, 10], 600, true],
   ['begins at any pace if it has hardly waited', [900, 900], 90, false],
 ])('a transaction with a timeout of 1 s %s', (_, attemptsMs, waitedMs, isTooLate) => {
-  const pace = new Pace();
+  const pace = new QueuePace();
   for (const ms of attemptsMs) pace.recordAttempt(ms);
   expect(pace.isTooLate(scopeOf('internal', { atMs: 0, timeoutMs: 1_000 }, 0), waitedMs)).toBe(isTooLate);
 });
 
 it('attempts of other queues lower the pace, and never raise it', () => {
-  const pace = new Pace();
+  const pace = new QueuePace();
   for (let i = 0; i < 2; i++) pace.recordAttempt(3_000);
   for (let i = 0; i < 30; i++) pace.recordOtherAttempt(200);
   for (let i = 0; i < 2; i++) pace.recordOtherAttempt(900);

@@ -9,7 +9,7 @@ const FRESH_SHARE = 1 / 10;
 const DECAY = 0.9;
 
 /** How fast the nodes serve the transactions of one queue: a key's, or a tenant's (rules 54 and 59). */
-export class Pace {
+export class QueuePace {
   /** How many keys the next group may have. */
   keysMax = TRANSACTION_KEYS_MAX;
   /** How long the next attempt may take. */
@@ -44,11 +44,11 @@ export class Pace {
 
 /** Keeps a pace for each tenant while it has transactions, so that one tenant's slow ones cost another nothing. */
 export class TenantPaces {
-  private readonly tenants = new Map<string, { readonly pace: Pace; users: number }>();
+  private readonly tenants = new Map<string, { readonly pace: QueuePace; users: number }>();
 
-  *using<T>({ caller, bucket }: Tenant, flow: (pace: Pace) => Flow<T>): Flow<T> {
+  *using<T>({ caller, bucket }: Tenant, flow: (pace: QueuePace) => Flow<T>): Flow<T> {
     const name = `${bucket}/${caller}`;
-    const tenant = this.tenants.get(name) ?? { pace: new Pace(), users: 0 };
+    const tenant = this.tenants.get(name) ?? { pace: new QueuePace(), users: 0 };
     this.tenants.set(name, tenant);
     tenant.users++;
     try {

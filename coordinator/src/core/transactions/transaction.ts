@@ -7,7 +7,7 @@ import { positionOf, vnodeOf } from '@circlet/shared/ring/position.ts';
 import { majorityOf } from '@circlet/shared/ring/too-few-members.ts';
 import type { Ticket } from '../admission/admission.ts';
 import { weightOfTransaction } from '../admission/costs.ts';
-import type { Writer } from '../atomic/lanes.ts';
+import type { ReceiptIdentity } from '../atomic/lanes.ts';
 import { lastStartOf, type Scope } from '../atomic/scope.ts';
 import { contended, overloaded } from '../client.ts';
 import { caught, Failed, type Flow, unlessFailed } from '../flow/flow.ts';
@@ -22,7 +22,7 @@ import {
 import type { GroupMember, Share, TransactionEnv } from './env.ts';
 import { Group } from './group.ts';
 import type { QueueEntry } from './key-queues.ts';
-import type { Pace } from './pace.ts';
+import type { QueuePace } from './pace.ts';
 import { FailedAt } from './results.ts';
 
 /** For how long others leave a first attempt's intents alone, and so how long a dead coordinator holds up its keys. */
@@ -60,7 +60,7 @@ export class Transaction implements GroupMember {
   }
 
   /** `tenantPace` is shared by the open transactions of its tenant. */
-  *decide(tenantPace: Pace): Flow<TransactionResult> {
+  *decide(tenantPace: QueuePace): Flow<TransactionResult> {
     const { operations, identity } = this.request;
     yield* this.waitForDispatch();
     if (tenantPace.isTooLate(this.scope, this.env.cycle.nowMs)) throw new Failed(overloaded('none'));
@@ -162,7 +162,7 @@ export class Transaction implements GroupMember {
     if (this.entry !== undefined) this.env.queues.leave(this.entry, key);
   }
 
-  private *makeAttempts(writer: Writer, tenantPace: Pace): Flow<TransactionResult> {
+  private *makeAttempts(writer: ReceiptIdentity, tenantPace: QueuePace): Flow<TransactionResult> {
     const { env, scope } = this;
     const { operations, trace = '', atMs } = this.request;
     const primary = primaryOf(operations);

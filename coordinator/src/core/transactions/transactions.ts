@@ -7,7 +7,7 @@ import { withoutOutcome } from '../atomic/results.ts';
 import { type Scope, scopeOf } from '../atomic/scope.ts';
 import { contended } from '../client.ts';
 import type { ClusterState } from '../cluster/cluster-state.ts';
-import type { Cycle } from '../cycle.ts';
+import type { CoordinatorCycle } from '../cycle.ts';
 import { caught, Failed, type Flow } from '../flow/flow.ts';
 import type { Scheduler } from '../flow/scheduler.ts';
 import type { ActiveRequests } from '../request/active-requests.ts';
@@ -44,7 +44,7 @@ export class Transactions {
   private readonly paces = new TenantPaces();
 
   constructor(
-    cycle: Cycle,
+    cycle: CoordinatorCycle,
     scheduler: Scheduler,
     clusterState: ClusterState,
     requests: ActiveRequests,

@@ -7,13 +7,13 @@ import {
   HOLD_MS,
 } from '@circlet/shared/protocol/coordinator-node/changes.ts';
 import type { ClusterState } from '../cluster/cluster-state.ts';
-import type { Cycle } from '../cycle.ts';
+import type { CoordinatorCycle } from '../cycle.ts';
 import type { Scheduler, Task } from '../flow/scheduler.ts';
 import { backoffMs } from './backoff.ts';
 import { LAG_MS, type WatchRange } from './contract.ts';
 
 export interface PollerEnv {
-  readonly cycle: Cycle;
+  readonly cycle: CoordinatorCycle;
   readonly clusterState: Pick<ClusterState, 'isUsable' | 'isSettled' | 'node'>;
   readonly scheduler: Scheduler;
   /** The pollers that await a reply, by message id. */

@@ -10,7 +10,7 @@ import { ListOperation } from '../list/listing.ts';
 import type { ListResponse } from '../list/page.ts';
 import type { ActiveRequests } from '../request/active-requests.ts';
 import type { Operations } from '../rpc/operations.ts';
-import type { Cycle } from '../cycle.ts';
+import type { CoordinatorCycle } from '../cycle.ts';
 import type { Quorum } from '../client.ts';
 import { majorityOfOwners } from '../request/quorum.ts';
 import { quorumOf } from './owner-set.ts';
@@ -35,7 +35,7 @@ const PAGE_KEYS = 256;
  * `ReadQueue` has its own. Large values share the memory budget of clients' reads.
  */
 export class QuorumReads implements Reads {
-  private readonly cycle: Cycle;
+  private readonly cycle: CoordinatorCycle;
   private readonly clusterState: ClusterState;
   private readonly operations: Operations;
   private readonly requests: ActiveRequests;
@@ -45,7 +45,7 @@ export class QuorumReads implements Reads {
   private zeroMs = 0;
 
   constructor(
-    cycle: Cycle,
+    cycle: CoordinatorCycle,
     scheduler: Scheduler,
     clusterState: ClusterState,
     operations: Operations,

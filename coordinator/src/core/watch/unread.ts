@@ -2,14 +2,14 @@ import { assert } from '@circlet/shared/assert.ts';
 import { fromLatin1 } from '@circlet/shared/codec/bytes.ts';
 import { type ChangePosition, ORIGIN } from '@circlet/shared/protocol/coordinator-node/changes.ts';
 import { NO_DIGEST } from '@circlet/shared/protocol/coordinator-node/replica.ts';
-import type { Cycle } from '../cycle.ts';
+import type { CoordinatorCycle } from '../cycle.ts';
 import type { Scheduler, Task } from '../flow/scheduler.ts';
 import { backoffMs } from './backoff.ts';
 import type { ReadPool, ReadQueue } from './read-queue.ts';
 import type { KeyRead } from './key-read.ts';
 
 export interface UnreadEnv {
-  readonly cycle: Cycle;
+  readonly cycle: CoordinatorCycle;
   readonly scheduler: Scheduler;
   readonly readQueue: ReadQueue;
 }

@@ -18,7 +18,7 @@ import {
 } from '../../../testing/scripted-env.ts';
 import { NodeView } from '../cluster/node-view.ts';
 import type { ListResponse } from '../list/page.ts';
-import { type CoordinatorTimer, Cycle } from '../cycle.ts';
+import { type CoordinatorTimer, CoordinatorCycle } from '../cycle.ts';
 import { Scheduler } from '../flow/scheduler.ts';
 import type { WatchBatch, WatchEvent } from './contract.ts';
 import { decodeCursor, encodeCursor, isCursor } from './cursor.ts';
@@ -47,7 +47,7 @@ class Rig {
     sendTopology: () => undefined,
   };
   private readonly views = new Map(TOPOLOGY.members.map(({ name }) => [name, new NodeView(name)]));
-  private readonly cycle = new Cycle();
+  private readonly cycle = new CoordinatorCycle();
   private readonly clients: Client[] = [];
   private timers: { atMs: number; timer: CoordinatorTimer }[] = [];
   private readonly scheduler: Scheduler;

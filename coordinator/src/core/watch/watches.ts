@@ -7,7 +7,7 @@ import { positionOf, vnodeOf } from '@circlet/shared/ring/position.ts';
 import type { Ring } from '@circlet/shared/ring/topology.ts';
 import type { ClusterState } from '../cluster/cluster-state.ts';
 import type { Scheduler } from '../flow/scheduler.ts';
-import type { Cycle } from '../cycle.ts';
+import type { CoordinatorCycle } from '../cycle.ts';
 import type { WatchBatch, WatchPull, WatchRange, WatchRequest } from './contract.ts';
 import { nameOf } from './cursor.ts';
 import { Feed } from './feed.ts';
@@ -35,7 +35,13 @@ export class Watches {
   /** The owner set that all prefixes share, which takes a pass over the ring to compute. */
   private whole: { readonly ring: Ring; readonly ownerSet: OwnerSet } | undefined;
 
-  constructor(cycle: Cycle, scheduler: Scheduler, clusterState: Cluster, reads: Reads, clusterKey: SipKey) {
+  constructor(
+    cycle: CoordinatorCycle,
+    scheduler: Scheduler,
+    clusterState: Cluster,
+    reads: Reads,
+    clusterKey: SipKey,
+  ) {
     this.clusterState = clusterState;
     this.reads = reads;
     this.env = {

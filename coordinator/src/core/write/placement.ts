@@ -2,7 +2,7 @@ import type { PreferenceList } from '@circlet/shared/ring/preference-list.ts';
 import { type Copy, isCounted, tallyOf, tallyOfSlots } from './copies.ts';
 import type { OperationEnv } from '../rpc/operation.ts';
 import type { Quorum } from '../client.ts';
-import { quorumFor, type Tally, type Verdict, writeVerdict } from '../request/quorum.ts';
+import { quorumFor, type Tally, type QuorumVerdict, writeVerdict } from '../request/quorum.ts';
 
 /** A node that should receive a copy, and the progress of that copy. */
 export interface Target extends Copy {
@@ -84,7 +84,7 @@ export class Placement {
    * `quorum` is what `requested` means under the current N. While N changes, the write needs a joint quorum:
    * `requested` must be met under both the old and the new N (rule 38).
    */
-  verdict(quorum: Quorum, requested = quorum): Verdict {
+  verdict(quorum: Quorum, requested = quorum): QuorumVerdict {
     if (this.preferences.resize === undefined)
       return writeVerdict(quorum, tallyOf(this.targets, this.preferences));
     const decisive = this.decisiveQuorum(quorum, requested);

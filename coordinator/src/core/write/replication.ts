@@ -2,7 +2,13 @@ import { assert } from '@circlet/shared/assert.ts';
 import { singleAttemptWrites } from '@circlet/shared/causality/context.ts';
 import { positionOf, vnodeOf } from '@circlet/shared/ring/position.ts';
 import type { Quorum } from '../client.ts';
-import { ownersAwaited, quorumFor, type Shortfall, shortfall, type Verdict } from '../request/quorum.ts';
+import {
+  ownersAwaited,
+  quorumFor,
+  type Shortfall,
+  shortfall,
+  type QuorumVerdict,
+} from '../request/quorum.ts';
 import { isPassing, type Operation, type OperationEnv, type RequestFailure } from '../rpc/operation.ts';
 import { isDueForRecall, replicasOf } from '../rpc/owner-wait.ts';
 import { type MergeRequest, mergeRequests } from '../rpc/request-message.ts';
@@ -142,7 +148,7 @@ export class Replication {
     if (target !== undefined) target.status = 'acked';
   }
 
-  verdict(): Verdict {
+  verdict(): QuorumVerdict {
     return this.placement.verdict(this.quorum, this.options.quorum);
   }
 

@@ -1,11 +1,11 @@
 import type { ClusterSummary } from '@circlet/api/cluster.ts';
-import type { Expiry } from '@circlet/shared/adapters/certificate-expiry.ts';
+import type { CredentialExpiry } from '@circlet/shared/adapters/certificate-expiry.ts';
 
 /** The alert CircletCredentialExpires uses the same periods. */
 const NOTICE_DAYS = { token: 14, certificate: 30, ca: 30 };
 
 /** Returns the credentials that expire soon or have expired, the earliest first. */
-export function expiring(expiries: readonly Expiry[], nowMs: number): ClusterSummary['expiring'] {
+export function expiring(expiries: readonly CredentialExpiry[], nowMs: number): ClusterSummary['expiring'] {
   const due = expiries
     .filter(({ kind, atMs }) => atMs - nowMs < NOTICE_DAYS[kind] * 86_400_000)
     .toSorted((a, b) => a.atMs - b.atMs)

@@ -9,9 +9,9 @@ import { isoTimeOf } from '../parse/http-date.ts';
 import { availabilityOf, isRefilling } from '../../service/availability.ts';
 
 /** The status of a storage node, from the topology, its own heartbeat acks and other nodes' reports. */
-export type NodeStats = NodeList['nodes'][number];
+export type NodeSummary = NodeList['nodes'][number];
 
-export function nodeStats(view: ClusterView, ring: Ring): NodeStats[] {
+export function nodeStats(view: ClusterView, ring: Ring): NodeSummary[] {
   const { members, owners } = ring.topology;
   const vnodes = members.map(() => 0);
   for (const indexes of owners) for (const index of indexes) vnodes[index] = (vnodes[index] ?? 0) + 1;
@@ -73,7 +73,7 @@ export function nodeStats(view: ClusterView, ring: Ring): NodeStats[] {
   });
 }
 
-function majorityLostOf({ atMs, vnodes, nodes }: MajorityLoss): NonNullable<NodeStats['majorityLost']> {
+function majorityLostOf({ atMs, vnodes, nodes }: MajorityLoss): NonNullable<NodeSummary['majorityLost']> {
   return { at: isoTimeOf(atMs), vnodes, nodes: [...nodes] };
 }
 

@@ -1,6 +1,6 @@
 import type { ExplainedCall, ExplainedOperation, Explanation } from '@circlet/api/explanation.ts';
 import type { FullKey } from '@circlet/shared/ring/key.ts';
-import type { Candidate, OperationReport, ReplicaCall } from '../../core/rpc/report.ts';
+import type { ReportedNode, OperationReport, ReplicaCall } from '../../core/rpc/report.ts';
 import type { Problem } from '../../service/problems.ts';
 import { bucketOf } from '../parse/key-path.ts';
 import type { HandlerResult } from '../problem-response.ts';
@@ -24,7 +24,7 @@ function operationOf(report: OperationReport, callsMax: number): ExplainedOperat
   const isRead = does === 'read';
   const contacted = new Set(calls.map(({ node }) => node));
   const fallbacks = nodes.filter(({ role }) => role === 'fallback');
-  const isShown = (node: Candidate) =>
+  const isShown = (node: ReportedNode) =>
     node.role !== 'fallback' || contacted.has(node.node) || fallbacks.indexOf(node) < FALLBACKS_SHOWN;
   const omitted = calls.length - callsMax;
   return {

@@ -77,7 +77,7 @@ export interface OperationDoc {
     | 'locate'
     | 'traffic';
   readonly requestHeaders?: readonly HeaderName[];
-  readonly requestBody?: Content;
+  readonly requestBody?: BodyFormat;
   readonly responses: Readonly<Record<number, ResponseDoc>>;
   readonly problems: readonly ProblemCode[];
 }
@@ -85,11 +85,11 @@ export interface OperationDoc {
 export interface ResponseDoc {
   readonly description: string;
   readonly headers?: readonly HeaderName[];
-  readonly content?: Content;
+  readonly content?: BodyFormat;
 }
 
 /** A body: arbitrary bytes, siblings (multipart or JSON), server-sent events, or JSON with the given schema. */
-export type Content = 'bytes' | 'siblings' | 'events' | z.ZodType;
+export type BodyFormat = 'bytes' | 'siblings' | 'events' | z.ZodType;
 
 export const HEADERS = {
   'Circlet-Context':

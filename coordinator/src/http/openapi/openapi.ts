@@ -6,7 +6,7 @@ import { BUCKET_BYTES_MAX, KEY_BYTES_MAX } from '@circlet/shared/protocol/limits
 import * as z from 'zod';
 import {
   type ResponseDoc,
-  type Content,
+  type BodyFormat,
   HEADERS,
   type HeaderName,
   NAMED_SCHEMAS,
@@ -16,7 +16,7 @@ import {
 import type { ClusterView } from '../../service/port.ts';
 import { queryRulesFor } from '../parse/quorum-params.ts';
 import { jsonReply, type Reply } from '../reply.ts';
-import { type Route, ROUTES } from '../routes.ts';
+import { type ApiRoute, ROUTES } from '../routes.ts';
 
 /**
  * Serves `GET /openapi.json`. The document is generated from the route table and the validating schemas, so
@@ -76,7 +76,7 @@ export function openApiDocument(replicas: number, version: string): Json {
   };
 }
 
-function operation(route: Route, doc: OperationDoc, replicas: number): Json {
+function operation(route: ApiRoute, doc: OperationDoc, replicas: number): Json {
   const { tag, summary, description, requestBody } = doc;
   const isOpen = 'isOpen' in route;
   const problems = [...new Set([...doc.problems, ...(isOpen ? [] : AUTH_PROBLEMS)])];
@@ -101,7 +101,7 @@ function operation(route: Route, doc: OperationDoc, replicas: number): Json {
   };
 }
 
-function keyParameters({ path }: Route): readonly Json[] {
+function keyParameters({ path }: ApiRoute): readonly Json[] {
   const bucket = /\/(?:atomic|locks)\//.test(path) ? ATOMIC_BUCKET_BYTES_MAX : BUCKET_BYTES_MAX;
   const bounds: Record<string, number> = { bucket, key: KEY_BYTES_MAX };
   return [...path.matchAll(/\{(\w+)\}/g)].map(([, name = '']) => ({
@@ -143,7 +143,7 @@ const HEADER_SYNTAX: Partial<Record<HeaderName, Json>> = {
 const WRITE_HEADER_SYNTAX = { ...HEADER_SYNTAX, 'If-None-Match': { pattern: '^[*]$' } };
 const TOUCH_HEADER_SYNTAX = { ...WRITE_HEADER_SYNTAX, 'Circlet-TTL': { pattern: '^[0-9]{1,10}$' } };
 
-function headerParameters({ method, path }: Route, names: readonly HeaderName[]): readonly Json[] {
+function headerParameters({ method, path }: ApiRoute, names: readonly HeaderName[]): readonly Json[] {
   const isTouch = path.startsWith('/v1/touch/');
   const writeSyntax = isTouch ? TOUCH_HEADER_SYNTAX : WRITE_HEADER_SYNTAX;
   const conditionSyntax = path.includes('/atomic/') && { 'If-Match': { pattern: TAGS_OR_REVISION } };
@@ -234,7 +234,7 @@ const BYTES = { schema: { type: 'string', format: 'binary' } };
 /** A value may have any type, but generators skip a body that has only a wildcard, or send it as JSON. */
 const OCTETS = { 'application/octet-stream': BYTES };
 
-function contentOf(content: Content): Json {
+function contentOf(content: BodyFormat): Json {
   if (content === 'bytes') return { ...OCTETS, '*/*': BYTES };
   if (content === 'events') {
     const anyOf = ['WatchReset', 'WatchChange', 'WatchCursor', 'WatchUnreadable', 'Problem'].map((name) => ({

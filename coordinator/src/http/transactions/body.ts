@@ -15,7 +15,7 @@ import { encodeBodyHead } from '../../core/request/body.ts';
 import { type AtomicChange, DELETION } from '../../service/atomic-service.ts';
 import { invalidParameter, Refused } from '../../service/problems.ts';
 import { atOperation } from '../../service/transactions/problems.ts';
-import type { Operation } from '../../service/transactions/service.ts';
+import type { RequestedOperation } from '../../service/transactions/service.ts';
 import { patchOfText, prepared } from '../atomic/patch-body.ts';
 import { bodyOf, withShortMeta } from '../kv/batch.ts';
 import { excessOf, isJsonObject, jsonBody, jsonText, parseJson, withoutSpace } from '../parse/json-body.ts';
@@ -31,7 +31,7 @@ export interface Named {
 }
 
 /** Its change still lacks the rules of its bucket. */
-export interface ParsedOperation extends Named, Operation {}
+export interface ParsedOperation extends Named, RequestedOperation {}
 
 /** Leaves room for base64 and the names of the fields. */
 const BODY_BYTES_MAX = 2 * TRANSACTION_BYTES_MAX;
@@ -164,7 +164,7 @@ function valueOf({ value, valueBase64, contentType, meta }: Put, textOf: TextOf)
   return Buffer.concat([head, withoutSpace(textOf('value'))]);
 }
 
-function conditionOf(operation: TransactionOperation): Pick<Operation, 'condition' | 'lockToken'> {
+function conditionOf(operation: TransactionOperation): Pick<RequestedOperation, 'condition' | 'lockToken'> {
   const { ifMatch, ifNoneMatch, ifRevision } = operation;
   const ifLockToken = operation.op === 'check' ? operation.ifLockToken : undefined;
   const count = [ifMatch, ifNoneMatch, ifRevision, ifLockToken].filter((each) => each !== undefined).length;

@@ -9,8 +9,8 @@ import type { BucketRules, Buckets } from '../../service/buckets/buckets.ts';
 import type { HttpLimits } from '../../service/limits.ts';
 import { invalidParameter, NO_ROOM_FOR_RESPONSE, Refused, reportsOfFailure } from '../../service/problems.ts';
 import type {
-  Failed,
-  Operation,
+  FailedTransaction,
+  RequestedOperation,
   Reported,
   Timing,
   TransactionHead,
@@ -103,7 +103,7 @@ export class TransactionHandler {
     return explained(request, timing, reported, listReply('results', items));
   }
 
-  private withRules(operation: Operation, rules: BucketRules | undefined): Operation {
+  private withRules(operation: RequestedOperation, rules: BucketRules | undefined): RequestedOperation {
     const { change } = operation;
     if (change === undefined || rules === undefined) return operation;
     const valueBytesMax = Math.min(
@@ -166,7 +166,7 @@ function demandOf({ bucket, name }: Named, value: Uint8Array | undefined): Deman
 /** An operation needs the rights that it would need alone. */
 function authorize(
   { principal }: HttpRequest,
-  { bucket, change, condition }: Named & Partial<Operation>,
+  { bucket, change, condition }: Named & Partial<RequestedOperation>,
   { isExplained }: Timing,
 ): void {
   if (change !== undefined) principal.authorize('write', bucket);
@@ -189,7 +189,7 @@ function refusal(
   { principal }: HttpRequest,
   named: readonly Named[],
   { reports }: Reported<unknown>,
-  { problem, isFinal }: Failed,
+  { problem, isFinal }: FailedTransaction,
 ): HandlerResult {
   const isAdmin = named.every(({ bucket }) => principal.may('admin', bucket));
   const shown = isAdmin ? reports && stepsToShow(reports, problem.operation) : undefined;

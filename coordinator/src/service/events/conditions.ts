@@ -6,7 +6,10 @@ import { busOutage } from '../outage.ts';
 import type { ClusterView } from '../port.ts';
 
 /** A present state, worded as the event that leads to it. It has a time only if the nodes report one. */
-export type Condition = Omit<ClusterEvent, 'atMs'> & { readonly isNormal: boolean; readonly atMs?: number };
+export type ClusterCondition = Omit<ClusterEvent, 'atMs'> & {
+  readonly isNormal: boolean;
+  readonly atMs?: number;
+};
 
 type Wording = readonly [kind: string, text: string];
 
@@ -16,13 +19,13 @@ function either(
   isNormal: boolean,
   normal: Wording,
   other: Wording,
-): Condition {
+): ClusterCondition {
   const [kind, text] = isNormal ? normal : other;
   return { topic, process, isNormal, kind, text: `${process} ${text}`.trim() };
 }
 
 /** Returns what a coordinator knows of the cluster now. Without NATS, it knows nothing of the nodes. */
-export function conditionsOf(view: ClusterView, coordinator: string): Condition[] {
+export function conditionsOf(view: ClusterView, coordinator: string): ClusterCondition[] {
   const { ring } = view;
   const hasBus = busOutage(view) === undefined;
   const bus = either(
@@ -37,7 +40,7 @@ export function conditionsOf(view: ClusterView, coordinator: string): Condition[
   return [bus, ...nodes, ofKeys(view, ring), ofMove(ring), ...ofBackups(view, ring)];
 }
 
-function ofNode(view: ClusterView, ring: Ring, name: string): Condition[] {
+function ofNode(view: ClusterView, ring: Ring, name: string): ClusterCondition[] {
   const { reachable, lastReport } = view.node(name);
   const liveness = either(
     'liveness',
@@ -68,7 +71,7 @@ function ofNode(view: ClusterView, ring: Ring, name: string): Condition[] {
   ];
 }
 
-function ofKeys(view: ClusterView, ring: Ring): Condition {
+function ofKeys(view: ClusterView, ring: Ring): ClusterCondition {
   const { unavailable } = availabilityOf(view, ring);
   const [gravest = ''] = unavailable === undefined ? [] : consequencesOf(unavailable);
   return either(
@@ -80,7 +83,7 @@ function ofKeys(view: ClusterView, ring: Ring): Condition {
   );
 }
 
-function ofMove({ topology, isMoving }: Ring): Condition {
+function ofMove({ topology, isMoving }: Ring): ClusterCondition {
   const { members, replicas } = topology;
   const change = replicasChangeOf(topology);
   const reasons = members
@@ -96,7 +99,7 @@ function ofMove({ topology, isMoving }: Ring): Condition {
   );
 }
 
-function ofBackups(view: ClusterView, ring: Ring): Condition[] {
+function ofBackups(view: ClusterView, ring: Ring): ClusterCondition[] {
   const reports = ring.topology.members.map(({ name }) => view.node(name).lastBackups);
   return (['complete', 'degraded', 'torn'] as const).flatMap((how) => {
     const atMs = Math.max(

@@ -1,6 +1,6 @@
 import { storyOf } from '@circlet/shared/diagnostics/event-log.ts';
 import type { DiagnosticsPort } from '../port.ts';
-import { type Condition, conditionsOf } from './conditions.ts';
+import { type ClusterCondition, conditionsOf } from './conditions.ts';
 
 export const RECORDER_TICK_MS = 500;
 /** How often a node is asked while the coordinator has nothing new for it. */
@@ -52,7 +52,7 @@ export class EventRecorder {
   }
 
   /** Compares with this coordinator's own last view, so that two with different views do not take turns. */
-  private isNews(condition: Condition, wallMs: number): boolean {
+  private isNews(condition: ClusterCondition, wallMs: number): boolean {
     const recorded = this.port.events.last(condition, wallMs);
     if (condition.atMs !== undefined) return condition.atMs > (recorded?.atMs ?? 0);
     const before = this.seen.get(storyOf(condition)) ?? recorded?.text;

@@ -24,7 +24,7 @@ import { type Problem, Refused } from '../problems.ts';
 import { digest8 } from '../write-id.ts';
 import { SNAPSHOT_TOO_LARGE, snapshotProblemOf, transactionProblemOf } from './problems.ts';
 
-export interface Operation {
+export interface RequestedOperation {
   /** In its stored form. */
   readonly key: FullKey;
   readonly condition: AtomicCondition | undefined;
@@ -42,7 +42,7 @@ export interface Timing {
 export type TransactionHead = Timing &
   Pick<AtomicWriteHead, 'principal' | 'idempotency' | 'isRetry' | 'retryForMs'>;
 
-export interface Failed {
+export interface FailedTransaction {
   readonly kind: 'failed';
   readonly problem: Problem;
   readonly isFinal?: true | undefined;
@@ -50,7 +50,7 @@ export interface Failed {
 
 /** A result, and how it came about. */
 export interface Reported<Result> extends Pick<TransactionResponse, 'reports' | 'attempts'> {
-  readonly result: Result | Failed;
+  readonly result: Result | FailedTransaction;
 }
 
 interface Read {
@@ -73,7 +73,10 @@ export class TransactionService {
     this.options = options;
   }
 
-  async commit(head: TransactionHead, given: readonly Operation[]): Promise<Reported<TransactionCommitted>> {
+  async commit(
+    head: TransactionHead,
+    given: readonly RequestedOperation[],
+  ): Promise<Reported<TransactionCommitted>> {
     const { timeoutMs, isExplained } = head;
     const operations = given.map(coreOperationOf);
     const identity = identityOf(head, given);
@@ -134,7 +137,7 @@ export class TransactionService {
   }
 }
 
-function coreOperationOf({ key, condition, change, lockToken }: Operation): TransactionOperation {
+function coreOperationOf({ key, condition, change, lockToken }: RequestedOperation): TransactionOperation {
   if (change === undefined) return { key, action: { kind: 'check', condition, lockToken } };
   const action = actionOf(condition, undefined, change);
   if (action.kind === 'get' || action.kind === 'touch') throw new Error(`a transaction has a ${action.kind}`);
@@ -147,7 +150,7 @@ function coreOperationOf({ key, condition, change, lockToken }: Operation): Tran
  */
 function identityOf(
   { principal, idempotency, isRetry, retryForMs }: TransactionHead,
-  operations: readonly Operation[],
+  operations: readonly RequestedOperation[],
 ): RequestIdentity | undefined {
   const primary = operations.find(({ change }) => change !== undefined);
   if (idempotency === undefined || primary === undefined) return undefined;

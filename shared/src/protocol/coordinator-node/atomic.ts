@@ -204,6 +204,6 @@ export type Propose = Omit<Infer<typeof proposeTtl>, 'ttlIf'> & {
 };
 /** Either reply. */
 export type ProposeReply = Infer<typeof stepReply>;
-export type Verdict = ProposeReply['verdict'];
+export type ProposalVerdict = ProposeReply['verdict'];
 export type Vote = Infer<typeof vote>;
 export type VoteReply = Infer<typeof voteReply>;

@@ -195,8 +195,8 @@ export type LeadReply = Infer<typeof leadReply>;
 export type Merge = Infer<typeof merge>;
 export type Read = Infer<typeof read>;
 export type ReadReply = Infer<typeof readReply>;
-export type Refused = Infer<typeof refused>;
-export type RefusalReason = Refused['reason'];
+export type RefusedReply = Infer<typeof refused>;
+export type RefusalReason = RefusedReply['reason'];
 
 /** The digest of a row that is absent or unreadable. */
 export const NO_DIGEST = '\0'.repeat(16);

@@ -28,5 +28,5 @@ export const filling = struct({
   bytes: varint,
 });
 
-export type Candidate = Infer<typeof candidate>;
+export type CandidateMessage = Infer<typeof candidate>;
 export type Filling = Infer<typeof filling>;

@@ -52,7 +52,7 @@ export const epochRefused = struct({ instance: paxosInstance, ballot, promised: 
 export const epochChosen = struct({ instance: paxosInstance, document: bytes(DOCUMENT_BYTES_MAX) });
 
 export type PaxosInstance = Infer<typeof paxosInstance>;
-export type Ballot = Infer<typeof ballot>;
+export type TopologyBallot = Infer<typeof ballot>;
 export type Acceptance = Infer<typeof acceptance>;
 
 export type EpochPrepare = { readonly kind: 'epochPrepare' } & Infer<typeof epochPrepare>;

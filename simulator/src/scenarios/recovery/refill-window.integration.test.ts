@@ -1,5 +1,5 @@
 import { must } from '@circlet/shared/assert.ts';
-import { Inbox } from '@circlet/storage/core/background/inbox.ts';
+import { MergeQueue } from '@circlet/storage/core/background/inbox.ts';
 import { Refill } from '@circlet/storage/core/refill/refill.ts';
 import { VnodeQueue } from '@circlet/storage/core/refill/vnode-queue.ts';
 import { afterEach, expect, it, vi } from 'vitest';
@@ -83,7 +83,7 @@ it('a refill repeats the requests that sources drop after a rollback, and then s
 });
 
 it('a refill drops responses while too many bytes wait, and requests them again', () => {
-  const isFull = vi.spyOn(Inbox.prototype, 'isFull', 'get').mockReturnValue(true);
+  const isFull = vi.spyOn(MergeQueue.prototype, 'isFull', 'get').mockReturnValue(true);
   const { story, finish } = beginRefill();
   story.world.run(5_000);
   expect(story.world.store(story.A).count('rows')).toBe(0);

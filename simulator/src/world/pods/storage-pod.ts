@@ -1,7 +1,7 @@
 import { equalBytes } from '@circlet/shared/codec/bytes.ts';
 import { Host } from '@circlet/shared/host/host.ts';
 import type { Machine } from '@circlet/shared/host/machine.ts';
-import type { PendingSync, Transaction } from '@circlet/shared/host/ports.ts';
+import type { PendingSync, StoreTransaction } from '@circlet/shared/host/ports.ts';
 import { fullHash } from '@circlet/shared/merkle/hash.ts';
 import { wholeVnode } from '@circlet/shared/merkle/range.ts';
 import { isListRequest } from '@circlet/shared/protocol/coordinator-node/listing.ts';
@@ -217,7 +217,7 @@ export class StoragePod extends Pod {
     this.store = this.open(this.store);
   }
 
-  private transaction(process: Process): Transaction {
+  private transaction(process: Process): StoreTransaction {
     return {
       begin: () => this.store.begin(),
       commit: (_events, mayDefer) => {

@@ -6,7 +6,7 @@ import { agentOptionsOf, proxyVariableIn, TlsAgent } from './s3-network.ts';
 import {
   type Attempted,
   codeOf,
-  Failure,
+  S3Failure,
   isTransient,
   isUnreached,
   statusOf,
@@ -208,10 +208,10 @@ function guarded(variable: string, provider: Provider, route: Attempted, limitMs
     } catch (error) {
       const code = codeOf(error);
       if (code === 'ENOENT' || code === 'EACCES')
-        throw new Failure(`the token file of the pod's identity is unreadable (${code})`);
+        throw new S3Failure(`the token file of the pod's identity is unreadable (${code})`);
       if (isUnreached(error))
-        throw new Failure(`no credentials: ${whyUnreached(error, route)}`, isTransient(error));
-      throw new Failure(`${variable} gave no credentials (${code})`, isTransient(error));
+        throw new S3Failure(`no credentials: ${whyUnreached(error, route)}`, isTransient(error));
+      throw new S3Failure(`${variable} gave no credentials (${code})`, isTransient(error));
     }
   };
 }

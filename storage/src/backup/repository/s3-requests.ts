@@ -1,5 +1,5 @@
 /** A failure whose message is fit for users. */
-export class Failure extends Error {
+export class S3Failure extends Error {
   readonly transient: boolean;
 
   constructor(message: string, transient = false) {
@@ -45,7 +45,7 @@ const PAUSE_MS_MAX = 10_000;
 /** A node reports this much of a failure to the cluster. */
 const MESSAGE_LENGTH = 200;
 
-export interface Clock {
+export interface RetryClock {
   now(): number;
   pause(ms: number, signal?: AbortSignal): Promise<void>;
 }
@@ -65,10 +65,10 @@ export type BackOff = (error: unknown) => Promise<void>;
 
 /** Repeats requests that fail for a passing reason. */
 export class Retrier {
-  readonly #clock: Clock;
+  readonly #clock: RetryClock;
   readonly #hasAnswered: () => boolean;
 
-  constructor(clock: Clock, hasAnswered: () => boolean) {
+  constructor(clock: RetryClock, hasAnswered: () => boolean) {
     this.#clock = clock;
     this.#hasAnswered = hasAnswered;
   }
@@ -109,7 +109,7 @@ export class Retrier {
 }
 
 export function isTransient(error: unknown): boolean {
-  if (error instanceof Failure) return error.transient;
+  if (error instanceof S3Failure) return error.transient;
   const [status, code] = [statusOf(error), codeOf(error)];
   if (status < 300 || TRANSIENT.has(code)) return true;
   // The SDK reports any error in the body of a 200 as a 503.
@@ -136,7 +136,7 @@ export function explained(verb: string, location: string, error: unknown): Error
 }
 
 function reasonOf(error: unknown): string {
-  if (error instanceof Failure) return error.message;
+  if (error instanceof S3Failure) return error.message;
   const [status, code] = [statusOf(error), codeOf(error)];
   const { action = 'the request', peer = 'the store' } = error as Attempted;
   if (code in REASONS) return `${REASONS[code]} (${code})`;

@@ -11,7 +11,7 @@ import {
   UploadPartCommand,
 } from '@aws-sdk/client-s3';
 import type { Connection } from './s3-client.ts';
-import { codeOf, Failure, isTransient, type Retrier, statusOf } from './s3-requests.ts';
+import { codeOf, S3Failure, isTransient, type Retrier, statusOf } from './s3-requests.ts';
 
 const MAX_PARTS = 10_000;
 const SMALL_FILE_BYTES = 2 ** 16;
@@ -87,7 +87,7 @@ export class Upload {
       return;
     }
     if (this.#parts.length === MAX_PARTS)
-      throw new Failure(`the file exceeds the limit of ${Math.floor(this.#bytes / 2 ** 30)} GiB`);
+      throw new S3Failure(`the file exceeds the limit of ${Math.floor(this.#bytes / 2 ** 30)} GiB`);
     this.#id ??= await this.#create();
     const PartNumber = this.#parts.length + 1;
     const input = { ...this.#object, ...content, UploadId: this.#id, PartNumber };
@@ -134,12 +134,12 @@ export class Upload {
   async #complete(): Promise<void> {
     // Not every store refuses to complete an upload that lacks a part.
     if ((await this.#send(() => this.#storedBytes())) !== this.#bytes)
-      throw new Failure('the store lost a part of the upload');
+      throw new S3Failure('the store lost a part of the upload');
     const input = { ...this.#object, UploadId: this.#id, MultipartUpload: { Parts: this.#parts } };
     await this.#publish(async () => {
       const result = await this.#slowClient.send(new CompleteMultipartUploadCommand(input), this.#options);
       // The SDK overlooks an error in the body of a 200 if white space follows it.
-      if (result.ETag === undefined) throw new Failure('the store did not complete the upload', true);
+      if (result.ETag === undefined) throw new S3Failure('the store did not complete the upload', true);
       return result;
     });
   }
@@ -173,7 +173,7 @@ export class Upload {
 
 /** Any web server can answer 200. */
 export function acknowledged<T>(field: T | undefined): T {
-  if (field === undefined) throw new Failure('the endpoint does not answer as an S3 store does');
+  if (field === undefined) throw new S3Failure('the endpoint does not answer as an S3 store does');
   return field;
 }
 

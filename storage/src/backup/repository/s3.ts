@@ -12,7 +12,7 @@ import {
 } from '@aws-sdk/client-s3';
 import { NoSuchFile, type Repository } from './repository.ts';
 import { type Connection, connectionOf } from './s3-client.ts';
-import { type Clock, codeOf, explained, Failure, Retrier, statusOf } from './s3-requests.ts';
+import { type RetryClock, codeOf, explained, S3Failure, Retrier, statusOf } from './s3-requests.ts';
 import { acknowledged, partsOf, Upload } from './s3-upload.ts';
 
 export interface S3Limits {
@@ -21,7 +21,7 @@ export interface S3Limits {
   /** An attempt fails when its connection has carried nothing for this long. */
   readonly idleMs: number;
   /** Times the attempts of a request. */
-  readonly clock: Clock;
+  readonly clock: RetryClock;
 }
 
 const LIMITS: S3Limits = {
@@ -104,21 +104,21 @@ class S3Repository implements Repository {
         const response = await this.#client.send(new GetObjectCommand({ Bucket: this.#bucket, Key, Range }));
         body = response.Body as Readable;
         first ??= { etag: acknowledged(response.ETag), bytes: response.ContentLength };
-        if (response.ETag !== first.etag) throw new Failure(CHANGED);
+        if (response.ETag !== first.etag) throw new S3Failure(CHANGED);
         if (offset > 0 && !response.ContentRange?.startsWith(`bytes ${offset}-`))
-          throw new Failure('the connection broke, and the store cannot resume a download');
+          throw new S3Failure('the connection broke, and the store cannot resume a download');
         for await (const chunk of body as AsyncIterable<Buffer>) {
           offset += chunk.length;
           backOff = this.#retrier.begin();
           yield chunk;
         }
         if (first.bytes === undefined) return;
-        if (offset !== first.bytes) throw new Failure('the store sent only a part of the file', true);
+        if (offset !== first.bytes) throw new S3Failure('the store sent only a part of the file', true);
       } catch (error) {
         const code = codeOf(error);
         if (code === 'NoSuchKey' && first === undefined)
           throw new NoSuchFile(`${this.locationOf(path)} does not exist`);
-        const cause = code === 'NoSuchKey' || code === 'InvalidRange' ? new Failure(CHANGED) : error;
+        const cause = code === 'NoSuchKey' || code === 'InvalidRange' ? new S3Failure(CHANGED) : error;
         await backOff(cause).catch((last: unknown) => {
           throw explained('read', this.locationOf(path), last);
         });
@@ -179,7 +179,7 @@ class S3Repository implements Repository {
 
   #keyOf(verb: string, path: string): string {
     if (isPath(path)) return this.#root + path;
-    throw explained(verb, this.locationOf(path), new Failure('a part of the path is empty, "." or ".."'));
+    throw explained(verb, this.locationOf(path), new S3Failure('a part of the path is empty, "." or ".."'));
   }
 
   async *#pages(Prefix: string, Delimiter?: string): AsyncGenerator<ListObjectsV2Output> {

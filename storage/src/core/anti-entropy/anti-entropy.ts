@@ -8,7 +8,7 @@ import { log, send, toPeer, type Cycle } from '../effects.ts';
 import type { Pruner } from '../reaping/pruner.ts';
 import type { MergedEntry, Replicas } from '../replica/replicas.ts';
 import { RING_END, type ScanResult, type Store } from '../store/store.ts';
-import { Inbox } from '../background/inbox.ts';
+import { MergeQueue } from '../background/inbox.ts';
 import type { SliceSize } from '../background/job.ts';
 import type { RateLimits, Runner } from '../background/runner.ts';
 import { CatchUp } from './catch-up.ts';
@@ -66,7 +66,7 @@ interface TopologyState {
   readonly trees: Trees;
   readonly exchange: MerkleExchange;
   /** The pushed rows that wait to be merged. */
-  readonly inbox: Inbox;
+  readonly inbox: MergeQueue;
   /** The digests of the missed rows that only one owner has pushed so far. */
   readonly firstCopies: Set<string>;
   /** The peers whose pushed rows may have been dropped since their last grant. */
@@ -135,7 +135,7 @@ export class AntiEntropy {
       ring,
       trees,
       exchange,
-      inbox: new Inbox(this.runner, 'repair_merge'),
+      inbox: new MergeQueue(this.runner, 'repair_merge'),
       firstCopies: new Set(),
       droppedFrom: new Set(),
     };

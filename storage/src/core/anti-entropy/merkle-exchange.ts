@@ -37,7 +37,7 @@ import {
   groupByPosition,
   rowsAt,
   rowsIn,
-  type KeyRange,
+  type ScannedRange,
   scanRange,
 } from '../transfer/positions.ts';
 import { LeafDifferences } from './leaf-differences.ts';
@@ -50,7 +50,7 @@ import {
   type SendTask,
   type ReconcileTask,
   type RoundTask,
-  type Task,
+  type ExchangeTask,
   Tasks,
 } from './tasks.ts';
 import type { Trees } from './trees.ts';
@@ -134,7 +134,7 @@ export class MerkleExchange {
     return roots.length === 0 ? undefined : { kind: 'treeRoots', roots };
   }
 
-  add(task: Task): void {
+  add(task: ExchangeTask): void {
     this.tasks.add(task);
   }
 
@@ -172,7 +172,7 @@ export class MerkleExchange {
     first: number,
     end: number,
     limits: { readonly entries: number; readonly bytes: number },
-  ): KeyRange {
+  ): ScannedRange {
     const span = scanRange(this.store, first, end, limits);
     if (span.positions.length === 0 && span.reached < end) this.left.reads = 0;
     return span;
@@ -490,12 +490,12 @@ export class MerkleExchange {
   }
 
   /** Returns how much a task may send: one frame, or less if that is all the credit. It may add one row. */
-  private bytesFor(task: Task): number {
+  private bytesFor(task: ExchangeTask): number {
     return isPush(task) ? Math.min(STATE_PART_BYTES_MAX, this.credits.of(task.peer)) : STATE_PART_BYTES_MAX;
   }
 
   /** Sends about one frame of differing rows. Returns the next position to examine. */
-  private sendDiffering(cycle: Cycle, task: ReconcileTask, span: KeyRange): number {
+  private sendDiffering(cycle: Cycle, task: ReconcileTask, span: ScannedRange): number {
     const { peer, range, theirs, full } = task;
     const bytesMax = this.bytesFor(task);
     const first = this.firstOf(range);

@@ -12,9 +12,9 @@ import type { Range } from '@circlet/shared/merkle/range.ts';
  * with a full disk, brings new work in every round, and on top of the stack that work would starve the rest.
  */
 export class Tasks {
-  private stack: Task[] = [];
+  private stack: ExchangeTask[] = [];
   /** Tasks that wait for their peer to grant credit, in the order in which they would have run. */
-  private readonly parked = new Map<string, Task[]>();
+  private readonly parked = new Map<string, ExchangeTask[]>();
   /** The total size of the queued tasks of each peer. */
   private readonly waiting = new Map<string, number>();
   /** The number of queued tasks for each vnode. */
@@ -33,7 +33,7 @@ export class Tasks {
     return (this.waiting.get(peer) ?? 0) > 0;
   }
 
-  next(): Task | undefined {
+  next(): ExchangeTask | undefined {
     const task = this.stack.pop();
     if (task !== undefined) this.tally(task, -1);
     return task;
@@ -44,7 +44,7 @@ export class Tasks {
   }
 
   /** Sets aside a task that `next` returned, until `resume`. It still counts as queued. */
-  park(task: Task): void {
+  park(task: ExchangeTask): void {
     const parked = this.parked.get(task.peer) ?? [];
     parked.push(task);
     this.parked.set(task.peer, parked);
@@ -57,7 +57,7 @@ export class Tasks {
   }
 
   /** Queues a task, or drops it if the peer's queue is full. A later round finds the difference again. */
-  add(task: Task): void {
+  add(task: ExchangeTask): void {
     const sizeByPeer = this.waiting.get(task.peer) ?? 0;
     if (sizeByPeer + sizeOfTask(task) > WAITING_PER_PEER || this.isDuplicate(task)) return;
     if (task.kind === 'round') this.stack.unshift(task);
@@ -66,7 +66,7 @@ export class Tasks {
   }
 
   /** Returns whether the same request is already queued, in which case one response is enough. */
-  private isDuplicate(task: Task): boolean {
+  private isDuplicate(task: ExchangeTask): boolean {
     if (task.kind === 'round')
       return this.stack.some((other) => other.kind === 'round' && other.peer === task.peer);
     if (task.kind !== 'send' || task.id === 0) return false;
@@ -75,7 +75,7 @@ export class Tasks {
     );
   }
 
-  private tally(task: Task, by: 1 | -1): void {
+  private tally(task: ExchangeTask, by: 1 | -1): void {
     this.waiting.set(task.peer, (this.waiting.get(task.peer) ?? 0) + by * sizeOfTask(task));
     const vnode = vnodeOf(task);
     if (vnode !== undefined) this.countByVnode.set(vnode, (this.countByVnode.get(vnode) ?? 0) + by);
@@ -148,28 +148,28 @@ export interface SendTask {
   readonly more: boolean;
 }
 
-export type Task = RoundTask | CompareTask | DescribeTask | HashTask | ReconcileTask | SendTask;
+export type ExchangeTask = RoundTask | CompareTask | DescribeTask | HashTask | ReconcileTask | SendTask;
 
 /** Returns whether a task may send rows that the peer has not asked for by id. */
-export function isPush(task: Task): boolean {
+export function isPush(task: ExchangeTask): boolean {
   return task.kind === 'reconcile' ? !task.full : task.kind === 'send' && task.id === 0;
 }
 
 /** A range that is being read goes before the others of its level. */
-function depthOf(task: Task): number {
+function depthOf(task: ExchangeTask): number {
   if (task.kind === 'round') return 0;
   if (task.kind === 'send' || task.kind === 'reconcile') return Number.POSITIVE_INFINITY;
   const { level } = task.kind === 'compare' ? task.message : task.range;
   return task.kind === 'hash' ? level + 0.5 : level;
 }
 
-function vnodeOf(task: Task): number | undefined {
+function vnodeOf(task: ExchangeTask): number | undefined {
   if ('range' in task) return task.range.vnode;
   return task.kind === 'compare' ? task.message.vnode : undefined;
 }
 
 /** Measures a task in list items, which take about a hundred bytes each. */
-function sizeOfTask(task: Task): number {
+function sizeOfTask(task: ExchangeTask): number {
   if (task.kind === 'describe' || task.kind === 'hash') return TASK_SIZE;
   if (task.kind === 'send') return TASK_SIZE + task.prefixes.length;
   if (task.kind === 'reconcile') return TASK_SIZE + task.theirs.size;

@@ -1,6 +1,6 @@
 import { expect, it } from 'vitest';
 import type { Cycle } from '../effects.ts';
-import { Inbox } from './inbox.ts';
+import { MergeQueue } from './inbox.ts';
 import type { Slice, Runner } from './runner.ts';
 
 const STEP: Cycle = { now: { monoMs: 0, wallMs: 0 }, effects: [] };
@@ -9,7 +9,7 @@ function inboxWithSteps() {
   let job: Slice | undefined;
   const runner: Pick<Runner, 'repeat'> = { repeat: (_step, _name, run) => void (job = run) };
   const takeStep = (rows: number) => job?.(STEP, { rows, bytes: Number.POSITIVE_INFINITY });
-  return { inbox: new Inbox(runner, 'hint_merge'), takeStep };
+  return { inbox: new MergeQueue(runner, 'hint_merge'), takeStep };
 }
 
 function entriesOf(count: number, bytes = 1) {

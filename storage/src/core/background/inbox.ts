@@ -11,7 +11,7 @@ type OnEntries = (cycle: Cycle, entries: readonly WireStatePart[], isLast: boole
  * Holds rows that peers have sent, and hands them on in order, in slices of the size that the {@link Runner} allows.
  * To the protocol, the wait is like a delay on the bus. An instance lasts for one topology.
  */
-export class Inbox {
+export class MergeQueue {
   private readonly runner: Pick<Runner, 'repeat'>;
   private readonly job: JobName;
   private readonly messages: {

@@ -2,7 +2,7 @@ import { toHex } from '@circlet/shared/codec/bytes.ts';
 import type { Address } from '@circlet/shared/host/machine.ts';
 import type { BackupState, LastBackups } from '@circlet/shared/protocol/operator-node/backup.ts';
 import type { Topology } from '@circlet/shared/ring/topology.ts';
-import type { Hold } from './hold.ts';
+import type { BackupHold } from './hold.ts';
 
 /**
  * The core's interface to this node's backups. The host writes them outside the node's cycles
@@ -19,7 +19,7 @@ export interface Backups {
   readonly schedule: 'due' | 'retry' | 'soon' | 'later';
   /** The earliest time that the name of the next backup may have. */
   readonly nextStampMs: number;
-  readonly hold: Hold;
+  readonly hold: BackupHold;
   /** Whether there are backups with data of a cluster of this name. Undefined until the host has looked. */
   readonly hasEarlierData: boolean | undefined;
   /** Runs once a second and before a listing, while the node is a member. */

@@ -13,7 +13,7 @@ const STUCK_MS = 10 * 60_000;
  * The barrier reports the first two events, and the copier the last two. The barrier also ends a hold that it gives up.
  * A process has one hold, because the copier goes on when the host rebuilds the node's machine.
  */
-export class Hold {
+export class BackupHold {
   /** The atomic rows to copy, from the moment at which the participants are known (rule 56). */
   snapshot: Snapshot | undefined;
   private phase: 'none' | 'waiting' | Table = 'none';

@@ -19,7 +19,7 @@ import type { Locator, Store } from '../store/store.ts';
 import type { SliceSize, Work } from '../background/job.ts';
 import type { Runner } from '../background/runner.ts';
 import { LongPollTable } from './long-poll-table.ts';
-import { Journal, type KeyRange } from './journal.ts';
+import { Journal, type WatchedRange } from './journal.ts';
 import { changedAmong, digestOf } from './scan.ts';
 import { Stamps } from './stamps.ts';
 
@@ -32,7 +32,7 @@ export interface ChangeServerOptions {
   readonly scanKeysMax?: number | undefined;
 }
 
-interface Request extends KeyRange {
+interface Request extends WatchedRange {
   readonly to: Address;
   readonly id: number;
 }

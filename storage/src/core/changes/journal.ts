@@ -3,7 +3,7 @@ import { fromLatin1 } from '@circlet/shared/codec/bytes.ts';
 import { CHANGED_KEYS_MAX, type ChangedKey } from '@circlet/shared/protocol/coordinator-node/changes.ts';
 
 /** One key, or all keys with a prefix, as a binary string. */
-export interface KeyRange {
+export interface WatchedRange {
   readonly key: string;
   readonly isPrefix: boolean;
 }
@@ -41,7 +41,7 @@ export class Journal {
   }
 
   /** Returns keys written after a stamp, each with its last digest. `stoppedAt` is set if entries are left. */
-  read(range: KeyRange, after: number): { keys: readonly ChangedKey[]; stoppedAt: number | undefined } {
+  read(range: WatchedRange, after: number): { keys: readonly ChangedKey[]; stoppedAt: number | undefined } {
     const digests = new Map<string, string>();
     let at = this.firstAfter(after);
     const end = Math.min(this.entries.length, at + ENTRIES_PER_READ);

@@ -1,10 +1,10 @@
-import type { KeyRange } from './journal.ts';
+import type { WatchedRange } from './journal.ts';
 
 /**
  * The requests that wait for a write. A write finds its own with one lookup for its key, and one for each length
  * that a watched prefix has.
  */
-export class LongPollTable<Request extends KeyRange> {
+export class LongPollTable<Request extends WatchedRange> {
   /** When each request arrived, oldest first. */
   private readonly arrivals = new Map<Request, number>();
   private readonly byKey = new Map<string, Set<Request>>();
@@ -54,7 +54,7 @@ export class LongPollTable<Request extends KeyRange> {
     return requests;
   }
 
-  private indexOf({ key, isPrefix }: KeyRange): Map<string, Set<Request>> {
+  private indexOf({ key, isPrefix }: WatchedRange): Map<string, Set<Request>> {
     return isPrefix ? (this.byPrefix.get(key.length) ?? new Map<string, Set<Request>>()) : this.byKey;
   }
 }

@@ -4,7 +4,7 @@ import type { MessageOf } from '@circlet/shared/protocol/message.ts';
 import { PageAssembler } from '@circlet/shared/protocol/pages.ts';
 import type { WireStatePart } from '@circlet/shared/protocol/state-part.ts';
 import { checkFullKey, type FullKey } from '@circlet/shared/ring/key.ts';
-import { Inbox } from '../background/inbox.ts';
+import { MergeQueue } from '../background/inbox.ts';
 import type { Slice, Runner } from '../background/runner.ts';
 import { log, toPeer, type Cycle } from '../effects.ts';
 import { type HintLedger, NO_KEY } from './hint-ledger.ts';
@@ -30,7 +30,7 @@ export class HintExchange {
   private readonly store: Store;
   private readonly replicas: Replicas;
   private readonly runner: Runner;
-  private inbox: Inbox;
+  private inbox: MergeQueue;
   private readonly requester: Requester<Pull>;
   private readonly pulls = new Map<string, Pull>();
   /** When each holder last reported that it has hints for this node. */
@@ -47,7 +47,7 @@ export class HintExchange {
     this.store = store;
     this.replicas = replicas;
     this.runner = runner;
-    this.inbox = new Inbox(runner, 'hint_merge');
+    this.inbox = new MergeQueue(runner, 'hint_merge');
     this.requester = new Requester({
       window,
       firstId,
@@ -66,7 +66,7 @@ export class HintExchange {
     this.hints = hints;
     this.requester.clear();
     this.pulls.clear();
-    this.inbox = new Inbox(this.runner, 'hint_merge');
+    this.inbox = new MergeQueue(this.runner, 'hint_merge');
   }
 
   /** Returns the peers that hold writes which this owner may lack (rule 7). */

@@ -3,7 +3,7 @@ import { optional, struct } from '@circlet/shared/codec/schema.ts';
 import {
   type Acceptance,
   acceptance,
-  type Ballot,
+  type TopologyBallot,
   ballot,
   type PaxosInstance,
   paxosInstance,
@@ -15,8 +15,8 @@ import { compareBallots, sameBallot } from './ballot.ts';
  * ballot that it has promised, and the last topology document that it has accepted. `promise` and `accept`
  * are pure functions of this state.
  */
-export interface Vote {
-  readonly promised: Ballot | undefined;
+export interface AcceptorState {
+  readonly promised: TopologyBallot | undefined;
   readonly accepted: Acceptance | undefined;
 }
 
@@ -28,13 +28,13 @@ export interface VoteStore {
   writeMeta(name: typeof VOTE_RECORD, value: Uint8Array): void;
 }
 
-export const NO_VOTE: Vote = { promised: undefined, accepted: undefined };
+export const NO_VOTE: AcceptorState = { promised: undefined, accepted: undefined };
 
 /**
  * Applies phase 1b (2.2). Returns undefined if a higher ballot was promised. Repeating a promise changes
  * nothing.
  */
-export function promise(vote: Vote, proposed: Ballot): Vote | undefined {
+export function promise(vote: AcceptorState, proposed: TopologyBallot): AcceptorState | undefined {
   if (isAbove(vote.promised, proposed)) return undefined;
   return sameBallot(vote.promised, proposed) ? vote : { promised: proposed, accepted: vote.accepted };
 }
@@ -43,7 +43,11 @@ export function promise(vote: Vote, proposed: Ballot): Vote | undefined {
  * Applies phase 2b (2.2). Returns undefined if a higher ballot was promised. This ballot need not have been
  * promised.
  */
-export function accept(vote: Vote, proposed: Ballot, document: Uint8Array): Vote | undefined {
+export function accept(
+  vote: AcceptorState,
+  proposed: TopologyBallot,
+  document: Uint8Array,
+): AcceptorState | undefined {
   if (isAbove(vote.promised, proposed)) return undefined;
   const { accepted } = vote;
   if (accepted !== undefined && sameBallot(accepted.ballot, proposed)) {
@@ -58,7 +62,7 @@ export function accept(vote: Vote, proposed: Ballot, document: Uint8Array): Vote
  * Returns the stored vote for this instance. A vote for another instance is obsolete, because its outcome has
  * been adopted.
  */
-export function readVote(store: VoteStore, instance: PaxosInstance): Vote {
+export function readVote(store: VoteStore, instance: PaxosInstance): AcceptorState {
   const stored = store.readMeta(VOTE_RECORD);
   if (stored === undefined) return NO_VOTE;
   const { of: storedInstance, promised, accepted } = record.read(new Reader(stored));
@@ -67,13 +71,13 @@ export function readVote(store: VoteStore, instance: PaxosInstance): Vote {
     : NO_VOTE;
 }
 
-export function writeVote(store: VoteStore, instance: PaxosInstance, vote: Vote): void {
+export function writeVote(store: VoteStore, instance: PaxosInstance, vote: AcceptorState): void {
   const writer = new Writer();
   record.write(writer, { of: instance, ...vote });
   store.writeMeta(VOTE_RECORD, writer.finish());
 }
 
-function isAbove(promised: Ballot | undefined, other: Ballot): boolean {
+function isAbove(promised: TopologyBallot | undefined, other: TopologyBallot): boolean {
   return promised !== undefined && compareBallots(promised, other) > 0;
 }
 

@@ -1,4 +1,4 @@
-import type { Acceptance, Ballot } from '@circlet/shared/protocol/node-node/paxos.ts';
+import type { Acceptance, TopologyBallot } from '@circlet/shared/protocol/node-node/paxos.ts';
 import { compareBallots } from './ballot.ts';
 
 /**
@@ -8,7 +8,7 @@ import { compareBallots } from './ballot.ts';
  *     collect promises  --majority-->  collect accepts for one document  --majority-->  chosen
  */
 export interface BallotVotes {
-  readonly ballot: Ballot;
+  readonly ballot: TopologyBallot;
   /** The acceptors that have promised, each with what it had accepted before. */
   readonly promises: ReadonlyMap<string, Acceptance | undefined>;
   /** The document to accept, set once a majority has promised. It never changes within the ballot. */
@@ -16,7 +16,7 @@ export interface BallotVotes {
   readonly acceptors: ReadonlySet<string>;
 }
 
-export function noVotes(ballot: Ballot): BallotVotes {
+export function noVotes(ballot: TopologyBallot): BallotVotes {
   return { ballot, promises: new Map(), document: undefined, acceptors: new Set() };
 }
 

@@ -1,9 +1,9 @@
-import { type Ballot, ROUND_MAX } from '@circlet/shared/protocol/node-node/paxos.ts';
+import { type TopologyBallot, ROUND_MAX } from '@circlet/shared/protocol/node-node/paxos.ts';
 import * as fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import { compareBallots, higher, outbid, sameBallot } from './ballot.ts';
 
-const ballots: fc.Arbitrary<Ballot> = fc.record({
+const ballots: fc.Arbitrary<TopologyBallot> = fc.record({
   round: fc.integer({ min: 1, max: 4 }),
   node: fc.constantFrom('a', 'b', 'b-0', 'b-1', 'b-10'),
 });

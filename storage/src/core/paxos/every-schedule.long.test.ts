@@ -2,7 +2,7 @@ import { Ring } from '@circlet/shared/ring/topology.ts';
 import { describe, expect, it } from 'vitest';
 import { DIGEST_KEY } from '../../../testing/one-key.ts';
 import { diskOf, topologyOf } from '../../../testing/ring.ts';
-import { readVote, type Vote } from './acceptor.ts';
+import { readVote, type AcceptorState } from './acceptor.ts';
 import { sameBallot } from './ballot.ts';
 import { Disk, diskWith, PaxosPod, podOf, type PodMessage } from '../../../testing/paxos/pod.ts';
 import { explore, type Rules } from '../../../testing/paxos/state-space.ts';
@@ -159,6 +159,6 @@ class ForgetsPromises extends Disk {
   }
 }
 
-function voteOn(content: ReadonlyMap<string, Uint8Array>): Vote {
+function voteOn(content: ReadonlyMap<string, Uint8Array>): AcceptorState {
   return readVote(new Disk('', content), { epoch: 1, topology: new Ring(BASE, DIGEST_KEY).digest });
 }

@@ -1,7 +1,7 @@
 import { must } from '@circlet/shared/assert.ts';
 import {
   type Acceptance,
-  type Ballot,
+  type TopologyBallot,
   type PaxosMessage,
   ROUND_MAX,
 } from '@circlet/shared/protocol/node-node/paxos.ts';
@@ -63,7 +63,7 @@ describe('the Paxos proposer', () => {
   });
 
   // @rule 11
-  it.each<[string, (own: Ballot) => PaxosMessage]>([
+  it.each<[string, (own: TopologyBallot) => PaxosMessage]>([
     ['refuses', (own) => refused(own, ballot(1, 'b'))],
     ['starts its own ballot', () => prepare(ballot(1, 'c'))],
     ['promises', (own) => promise(own)],

@@ -1,7 +1,7 @@
 import { assert, must, unreachable } from '@circlet/shared/assert.ts';
 import { DecodeError, equalBytes } from '@circlet/shared/codec/bytes.ts';
 import type {
-  Ballot,
+  TopologyBallot,
   EpochAccept,
   EpochAccepted,
   PaxosMessage,
@@ -10,7 +10,15 @@ import type {
   EpochRefused,
 } from '@circlet/shared/protocol/node-node/paxos.ts';
 import type { Ring, Topology } from '@circlet/shared/ring/topology.ts';
-import { accept, NO_VOTE, promise, readVote, type Vote, type VoteStore, writeVote } from './acceptor.ts';
+import {
+  accept,
+  NO_VOTE,
+  promise,
+  readVote,
+  type AcceptorState,
+  type VoteStore,
+  writeVote,
+} from './acceptor.ts';
 import { withAcceptor, type BallotVotes, noVotes, highestAccepted, withPromise } from './ballot-votes.ts';
 import { higher, outbid, sameBallot } from './ballot.ts';
 import type {
@@ -53,11 +61,11 @@ export class TopologyPaxos {
   /** The voters of the current instance. It is set from the first `adopt` on. */
   private voters: Voters | undefined;
   /** A copy of the vote in the store. */
-  private vote: Vote = NO_VOTE;
+  private vote: AcceptorState = NO_VOTE;
   /** This node's running ballot. It has a document only after a majority has promised. */
   private votes: BallotVotes | undefined;
   /** The highest ballot for which an acceptor refused one of this node's ballots. */
-  private refusedFor: Ballot | undefined;
+  private refusedFor: TopologyBallot | undefined;
   /** The document that this node was asked to propose. It is set exactly while `status` is `running`. */
   private plan: Uint8Array | undefined;
   /** When `plan` was set. */
@@ -225,7 +233,7 @@ export class TopologyPaxos {
     return 'taken';
   }
 
-  private storeVote(vote: Vote, nowMs: number): void {
+  private storeVote(vote: AcceptorState, nowMs: number): void {
     writeVote(this.store, this.currentVoters.instance, vote);
     this.vote = vote;
     // Starting a ballot now would only preempt the one that is running.
@@ -340,7 +348,7 @@ export class TopologyPaxos {
     this.status = 'given_up';
   }
 
-  private get highest(): Ballot | undefined {
+  private get highest(): TopologyBallot | undefined {
     return higher(this.vote.promised, this.refusedFor);
   }
 

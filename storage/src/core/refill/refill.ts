@@ -14,7 +14,7 @@ import { toPeer, type Cycle } from '../effects.ts';
 import type { Replicas } from '../replica/replicas.ts';
 import type { RequestWindow } from '../transfer/request-window.ts';
 import { type Fetch, Requester, type RowRequest } from '../transfer/requester.ts';
-import { Inbox } from '../background/inbox.ts';
+import { MergeQueue } from '../background/inbox.ts';
 import type { SliceSize, Work } from '../background/job.ts';
 import type { Runner } from '../background/runner.ts';
 import { partBytes } from '../transfer/state-parts.ts';
@@ -48,7 +48,7 @@ export class Refill {
   readonly requester: Requester<PendingRange>;
   private readonly options: RefillOptions;
   private readonly trees: Trees;
-  private readonly inbox: Inbox;
+  private readonly inbox: MergeQueue;
   /** The sources whose last response had `takesMany`. */
   private readonly takingMany = new Set<string>();
   private readonly vnodes: number;
@@ -62,7 +62,7 @@ export class Refill {
     const { name, store, runner, window, isAlive, random } = options;
     this.options = options;
     this.trees = trees;
-    this.inbox = new Inbox(runner, 'transfer');
+    this.inbox = new MergeQueue(runner, 'transfer');
     this.vnodes = ring.vnodes;
     const unsent = new VnodeQueue(runner, 'transfer_request');
     this.requester = new Requester({

@@ -21,7 +21,7 @@ import { isRow, type KeyPlacement, type Replicas, type ReplicasOptions } from '.
 import { Turns } from './turns.ts';
 
 type Proposal = MessageOf<'propose'> | MessageOf<'proposeTtl'> | MessageOf<'proposeStep'>;
-export type AtomicRequest = Proposal | MessageOf<'vote'>;
+export type AtomicMessage = Proposal | MessageOf<'vote'>;
 type AtomicReply =
   | MessageOf<'proposeReply'>
   | MessageOf<'stepReply'>
@@ -49,7 +49,7 @@ export class AtomicReplica {
   }
 
   /** Returns the reply, or the reason to refuse the request. */
-  serve(cycle: Cycle, from: FrameHeader, message: AtomicRequest): AtomicReply | RefusalReason {
+  serve(cycle: Cycle, from: FrameHeader, message: AtomicMessage): AtomicReply | RefusalReason {
     if (!isAtomicKey(message.key)) throw new DecodeError('not an atomic key');
     const placement = this.replicas.place(message.key);
     if (!placement.isWriteReplica) return 'not_owner';

@@ -20,7 +20,7 @@ import { log, send, type Cycle } from '../effects.ts';
 import { listKeys } from './listing.ts';
 import { hasRoomForWrite } from './room.ts';
 import { Allowances } from './allowances.ts';
-import { AtomicReplica, type AtomicRequest } from './atomic-requests.ts';
+import { AtomicReplica, type AtomicMessage } from './atomic-requests.ts';
 import type { HintExchange } from '../hints/hint-exchange.ts';
 import type { Coordinators } from '../cluster/coordinators.ts';
 import type { Readiness } from '../cluster/readiness.ts';
@@ -120,7 +120,7 @@ export class ReplicaServer {
     }
   }
 
-  private serveAtomic(cycle: Cycle, from: FrameHeader, message: AtomicRequest): void {
+  private serveAtomic(cycle: Cycle, from: FrameHeader, message: AtomicMessage): void {
     const reply = this.atomic.serve(cycle, from, message);
     if (typeof reply === 'string') return refuse(cycle, from, message, reply);
     const takesEarlyState = this.coordinators.can(from.name, 'earlyState');

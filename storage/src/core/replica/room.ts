@@ -3,10 +3,10 @@ import type { MessageOf } from '@circlet/shared/protocol/message.ts';
 import { stateOf } from '../store/row.ts';
 import type { SpaceUse, Store } from '../store/store.ts';
 import { rowHasIntent } from '../transactions/intent-rows.ts';
-import type { AtomicRequest } from './atomic-requests.ts';
+import type { AtomicMessage } from './atomic-requests.ts';
 import { isRow, type Replicas } from './replicas.ts';
 
-type Write = MessageOf<'lead'> | MessageOf<'merge'> | AtomicRequest;
+type Write = MessageOf<'lead'> | MessageOf<'merge'> | AtomicMessage;
 
 /** About the most that a tombstone, or a claim on an atomic key, adds to a row. */
 const MARK_BYTES = 256;

@@ -1,5 +1,5 @@
 import { latin1 } from '@circlet/shared/codec/bytes.ts';
-import type { Propose, Verdict } from '@circlet/shared/protocol/coordinator-node/atomic.ts';
+import type { Propose, ProposalVerdict } from '@circlet/shared/protocol/coordinator-node/atomic.ts';
 import type { Turn } from '@circlet/shared/protocol/coordinator-node/transaction-step.ts';
 
 interface Waiter extends Turn {
@@ -27,7 +27,7 @@ export class Turns {
   }
 
   /** Notes the verdict on a proposal from the coordinator with this boot id. */
-  record(request: Propose, verdict: Verdict, boot: string, nowMs: number): void {
+  record(request: Propose, verdict: ProposalVerdict, boot: string, nowMs: number): void {
     if (this.keys.size === 0 && verdict !== 'blocked' && request.turn === undefined) return;
     if (verdict === 'claimed' || verdict === 'redirected' || verdict === 'read') return;
     const key = latin1(request.key);
@@ -47,7 +47,7 @@ export class Turns {
   }
 }
 
-function turnAfter({ step, turn }: Propose, verdict: Verdict): Turn | undefined {
+function turnAfter({ step, turn }: Propose, verdict: ProposalVerdict): Turn | undefined {
   if (step === undefined) return verdict === 'blocked' ? WRITE_TURN : undefined;
   return step.kind !== 'prepare' || verdict === 'blocked' ? turn : undefined;
 }

@@ -26,7 +26,7 @@ export interface RowGroup {
  * The first positions of a range that hold rows. `reached` is where the next scan starts, or the end of the
  * range.
  */
-export interface KeyRange {
+export interface ScannedRange {
   readonly positions: readonly RowGroup[];
   readonly reached: number;
 }
@@ -48,7 +48,7 @@ export function scanRange(
   first: number,
   end: number,
   limits: { readonly entries: number; readonly bytes: number },
-): KeyRange {
+): ScannedRange {
   const found = store.scanWithin('rows', justBefore(first), { ...limits, end });
   const { entries } = found;
   const last = cursorAfter(found);
