@@ -97,7 +97,7 @@ const NO_NODE = {
   message: 'Import Node modules through node/, so that only it and server/ depend on the runtime.',
 };
 
-const NO_ADAPTERS = { regex: '/adapters/', message: 'Pure code must not import adapters.' };
+const NO_IO = { regex: '/io/', message: 'Pure code must not import io/.' };
 
 const NO_POD = {
   regex: '^(\\.\\./)+(pod|serve|main|options)\\.ts$',
@@ -130,7 +130,7 @@ function coreRules(workspace: 'storage' | 'coordinator', above: string): DummyRu
         message: 'A core may import only itself and shared.',
       },
       { regex: above, message: 'A core must not import the layers above it.' },
-      NO_ADAPTERS,
+      NO_IO,
       ...ladder(workspace),
     ),
   };
@@ -190,14 +190,14 @@ export default defineConfig({
         ...PURE,
         ...forbidImports(
           { regex: '^[^.]', message: 'shared is pure and may import only itself.' },
-          NO_ADAPTERS,
+          NO_IO,
           ...ladder('shared'),
         ),
       },
     },
-    // Adapters are the only part of shared that does I/O.
+    // This is the only part of shared that does I/O.
     {
-      files: ['shared/src/adapters/**/*.ts'],
+      files: ['shared/src/io/**/*.ts'],
       rules: {
         'oxc/no-async-await': 'off',
         'no-restricted-globals': 'off',

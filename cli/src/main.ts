@@ -1,4 +1,4 @@
-import { fileErrorText } from '@circlet/shared/adapters/file-errors.ts';
+import { fileErrorText } from '@circlet/shared/io/file-errors.ts';
 import { CommanderError } from 'commander';
 import { EXIT, type ExitCode } from './output/exit-codes.ts';
 import { Failure } from './output/failure.ts';

@@ -1,7 +1,7 @@
 import { randomBytes } from 'node:crypto';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
-import { identityOf } from '@circlet/shared/adapters/identity.ts';
-import { readSecrets } from '@circlet/shared/adapters/secrets.ts';
+import { identityOf } from '@circlet/shared/io/identity.ts';
+import { readSecrets } from '@circlet/shared/io/secrets.ts';
 import { FrameBuilder, type FrameHeader } from '@circlet/shared/protocol/frame.ts';
 import type { Message } from '@circlet/shared/protocol/message.ts';
 import { subjectOf } from '@circlet/shared/protocol/subjects.ts';

@@ -6,7 +6,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { setTimeout as delay } from 'node:timers/promises';
 import { must } from '@circlet/shared/assert.ts';
-import { connectNats } from '@circlet/shared/adapters/nats-transport.ts';
+import { connectNats } from '@circlet/shared/io/nats-transport.ts';
 import type { LogEvent } from '@circlet/shared/host/machine.ts';
 import { afterEach, expect, it, onTestFinished, vi } from 'vitest';
 import { findNatsServer, NATS_SERVER_MISSING } from '../src/nats-server.ts';

@@ -1,6 +1,6 @@
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { connectNats } from '@circlet/shared/adapters/nats-transport.ts';
+import { connectNats } from '@circlet/shared/io/nats-transport.ts';
 import { expect, it, onTestFinished } from 'vitest';
 import { clientAt, textAt } from '../testing/client.ts';
 import { startLocalCluster } from '../testing/local-cluster.ts';

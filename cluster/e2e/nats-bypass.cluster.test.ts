@@ -1,6 +1,6 @@
 import { spawn } from 'node:child_process';
 import { hash, randomBytes } from 'node:crypto';
-import { FrameSocket, socketOf } from '@circlet/shared/adapters/nats-socket.ts';
+import { FrameSocket, socketOf } from '@circlet/shared/io/nats-socket.ts';
 import { must } from '@circlet/shared/assert.ts';
 import { PAYLOAD_BYTES_MAX } from '@circlet/shared/protocol/limits.ts';
 import { connect } from '@nats-io/transport-node';

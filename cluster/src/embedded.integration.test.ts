@@ -1,5 +1,5 @@
 import { expect, it, onTestFinished } from 'vitest';
-import { MemoryBus } from '@circlet/shared/adapters/memory-bus.ts';
+import { MemoryBus } from '@circlet/shared/io/memory-bus.ts';
 import { clientAt, preferenceList, textAt } from '../testing/client.ts';
 import { type EmbeddedOptions, startEmbedded } from './embedded.ts';
 

@@ -1,9 +1,9 @@
 import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
-import { fileCause, makeDirectory, UnwritableError } from '@circlet/shared/adapters/file-errors.ts';
-import { MemoryBus } from '@circlet/shared/adapters/memory-bus.ts';
-import { newSecrets, parseSecrets, readSecrets, type Secrets } from '@circlet/shared/adapters/secrets.ts';
+import { fileCause, makeDirectory, UnwritableError } from '@circlet/shared/io/file-errors.ts';
+import { MemoryBus } from '@circlet/shared/io/memory-bus.ts';
+import { newSecrets, parseSecrets, readSecrets, type Secrets } from '@circlet/shared/io/secrets.ts';
 import { foundingConfig } from '@circlet/shared/config/cluster-options.ts';
 import type { LogEvent } from '@circlet/shared/host/machine.ts';
 import { loadModules } from '@circlet/coordinator/service/buckets/modules.ts';

@@ -7,7 +7,7 @@ import {
   makeDirectory,
   UnwritableError,
   whyUnwritable,
-} from '@circlet/shared/adapters/file-errors.ts';
+} from '@circlet/shared/io/file-errors.ts';
 import { type Command as ControlCommand, isUp, sendControl, serveControl } from './control.ts';
 import { untilJoinable } from './joinable.ts';
 import { planLayout, PortTaken } from './layout.ts';

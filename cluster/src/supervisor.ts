@@ -4,7 +4,7 @@ import { dirname, join, resolve } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { promisify } from 'node:util';
 import type { HealthReport } from '@circlet/otel/health-server.ts';
-import { newSecrets } from '@circlet/shared/adapters/secrets.ts';
+import { newSecrets } from '@circlet/shared/io/secrets.ts';
 import { NODE_NAME } from '@circlet/shared/causality/dot.ts';
 import type { Role } from '@circlet/shared/host/machine.ts';
 import { Child, type ChildSpec } from './child.ts';

@@ -1,4 +1,4 @@
-import type { NatsTransport } from '@circlet/shared/adapters/nats-transport.ts';
+import type { NatsTransport } from '@circlet/shared/io/nats-transport.ts';
 import type { Cause, Checks } from '@circlet/shared/diagnostics/alarms.ts';
 import type { RefusedClients } from './telemetry/refused-clients.ts';
 

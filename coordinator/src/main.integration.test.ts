@@ -2,7 +2,7 @@ import { spawnSync } from 'node:child_process';
 import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { deadUrl } from '@circlet/cluster/testing/fault-proxy.ts';
-import { newSecrets } from '@circlet/shared/adapters/secrets.ts';
+import { newSecrets } from '@circlet/shared/io/secrets.ts';
 import { temporaryFolder } from '@circlet/shared/testing/temporary-folder.ts';
 import { expect, test } from 'vitest';
 

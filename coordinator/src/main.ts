@@ -1,8 +1,8 @@
 import { expiryMetrics } from '@circlet/otel/metrics/expiry-metrics.ts';
-import { watchNatsExpiries } from '@circlet/shared/adapters/nats-expiries.ts';
-import { connectNats } from '@circlet/shared/adapters/nats-transport.ts';
-import { readSecrets, SecretsError } from '@circlet/shared/adapters/secrets.ts';
-import { exitOnSignal, failWhenIdle, stopOnSignal } from '@circlet/shared/adapters/signals.ts';
+import { watchNatsExpiries } from '@circlet/shared/io/nats-expiries.ts';
+import { connectNats } from '@circlet/shared/io/nats-transport.ts';
+import { readSecrets, SecretsError } from '@circlet/shared/io/secrets.ts';
+import { exitOnSignal, failWhenIdle, stopOnSignal } from '@circlet/shared/io/signals.ts';
 import { metricsHostCheck } from '@circlet/shared/config/allowed-hosts.ts';
 import { ignoredLogEvent } from '@circlet/shared/config/ignored-settings.ts';
 import type { LogEvent } from '@circlet/shared/host/machine.ts';

@@ -1,4 +1,4 @@
-import { MemoryBus } from '@circlet/shared/adapters/memory-bus.ts';
+import { MemoryBus } from '@circlet/shared/io/memory-bus.ts';
 import type { HostEffect, HostEvent } from '@circlet/shared/host/host.ts';
 import type { Now } from '@circlet/shared/host/machine.ts';
 import { addressOf } from '@circlet/shared/protocol/frame.ts';

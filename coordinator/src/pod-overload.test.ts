@@ -1,4 +1,4 @@
-import { MemoryBus } from '@circlet/shared/adapters/memory-bus.ts';
+import { MemoryBus } from '@circlet/shared/io/memory-bus.ts';
 import { atomicKey } from '@circlet/shared/atomic/key.ts';
 import { addressOf } from '@circlet/shared/protocol/frame.ts';
 import type { Message } from '@circlet/shared/protocol/message.ts';

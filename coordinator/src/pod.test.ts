@@ -1,4 +1,4 @@
-import { MemoryBus } from '@circlet/shared/adapters/memory-bus.ts';
+import { MemoryBus } from '@circlet/shared/io/memory-bus.ts';
 import type { HostEffect, HostEvent } from '@circlet/shared/host/host.ts';
 import { addressOf } from '@circlet/shared/protocol/frame.ts';
 import { encodeTopology, type Topology } from '@circlet/shared/ring/topology.ts';

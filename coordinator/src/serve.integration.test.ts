@@ -1,5 +1,5 @@
-import { MemoryBus } from '@circlet/shared/adapters/memory-bus.ts';
-import { newSecrets, parseSecrets } from '@circlet/shared/adapters/secrets.ts';
+import { MemoryBus } from '@circlet/shared/io/memory-bus.ts';
+import { newSecrets, parseSecrets } from '@circlet/shared/io/secrets.ts';
 import { expect, it, onTestFinished, vi } from 'vitest';
 import { podOn } from '../testing/pod.ts';
 import { RawClient } from '../testing/raw-client.ts';

@@ -1,5 +1,5 @@
-import type { CredentialExpiry } from '@circlet/shared/adapters/certificate-expiry.ts';
-import type { Secrets } from '@circlet/shared/adapters/secrets.ts';
+import type { CredentialExpiry } from '@circlet/shared/io/certificate-expiry.ts';
+import type { Secrets } from '@circlet/shared/io/secrets.ts';
 import { processTracer } from '@circlet/otel/traces/tracing.ts';
 import type { LogEvent } from '@circlet/shared/host/machine.ts';
 import type { Authenticator } from './auth/authenticator.ts';

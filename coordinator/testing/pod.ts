@@ -1,7 +1,7 @@
-import { identityOf, newBoot } from '@circlet/shared/adapters/identity.ts';
-import type { MemoryBus } from '@circlet/shared/adapters/memory-bus.ts';
-import { newSecrets, parseSecrets } from '@circlet/shared/adapters/secrets.ts';
-import { systemClock, systemScheduler } from '@circlet/shared/adapters/system-clock.ts';
+import { identityOf, newBoot } from '@circlet/shared/io/identity.ts';
+import type { MemoryBus } from '@circlet/shared/io/memory-bus.ts';
+import { newSecrets, parseSecrets } from '@circlet/shared/io/secrets.ts';
+import { systemClock, systemScheduler } from '@circlet/shared/io/system-clock.ts';
 import { Host, type HostEffect, type HostEvent } from '@circlet/shared/host/host.ts';
 import type { Machine } from '@circlet/shared/host/machine.ts';
 import { CoordinatorPod } from '../src/pod.ts';

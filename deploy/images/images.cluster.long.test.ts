@@ -15,7 +15,7 @@ import {
 import { tmpdir } from 'node:os';
 import { createServer } from 'node:https';
 import { join } from 'node:path';
-import { newSecrets } from '@circlet/shared/adapters/secrets.ts';
+import { newSecrets } from '@circlet/shared/io/secrets.ts';
 import { selfSigned } from '@circlet/shared/testing/certificate.ts';
 import { clientAt, textOf } from '@circlet/cluster/testing/client.ts';
 import { freePorts } from '@circlet/cluster/free-ports.ts';

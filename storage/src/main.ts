@@ -1,10 +1,10 @@
 import { join } from 'node:path';
-import { fileErrorText } from '@circlet/shared/adapters/file-errors.ts';
+import { fileErrorText } from '@circlet/shared/io/file-errors.ts';
 import { expiryMetrics } from '@circlet/otel/metrics/expiry-metrics.ts';
-import { watchNatsExpiries } from '@circlet/shared/adapters/nats-expiries.ts';
-import { connectNats } from '@circlet/shared/adapters/nats-transport.ts';
-import { readSecrets, SecretsError } from '@circlet/shared/adapters/secrets.ts';
-import { exitOnSignal, failWhenIdle, stopOnSignal } from '@circlet/shared/adapters/signals.ts';
+import { watchNatsExpiries } from '@circlet/shared/io/nats-expiries.ts';
+import { connectNats } from '@circlet/shared/io/nats-transport.ts';
+import { readSecrets, SecretsError } from '@circlet/shared/io/secrets.ts';
+import { exitOnSignal, failWhenIdle, stopOnSignal } from '@circlet/shared/io/signals.ts';
 import { foundingConfig, natsCredentials } from '@circlet/shared/config/cluster-options.ts';
 import { metricsHostCheck } from '@circlet/shared/config/allowed-hosts.ts';
 import { type Ignored, ignoredLogEvent } from '@circlet/shared/config/ignored-settings.ts';

@@ -3,9 +3,9 @@ import { copyFileSync, existsSync, mkdirSync, renameSync, rmSync, statSync, writ
 import { join } from 'node:path';
 import { setImmediate as nextTurn, setTimeout as sleep } from 'node:timers/promises';
 import { Telemetry } from '@circlet/otel/metrics/telemetry.ts';
-import { identityOf } from '@circlet/shared/adapters/identity.ts';
-import { MemoryBus } from '@circlet/shared/adapters/memory-bus.ts';
-import { newSecrets, parseSecrets } from '@circlet/shared/adapters/secrets.ts';
+import { identityOf } from '@circlet/shared/io/identity.ts';
+import { MemoryBus } from '@circlet/shared/io/memory-bus.ts';
+import { newSecrets, parseSecrets } from '@circlet/shared/io/secrets.ts';
 import { must } from '@circlet/shared/assert.ts';
 import { decodeState } from '@circlet/shared/causality/state-codec.ts';
 import { Outbox } from '@circlet/shared/host/outbox.ts';

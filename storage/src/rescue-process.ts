@@ -1,7 +1,7 @@
 import { writeSync } from 'node:fs';
 import { join } from 'node:path';
 import { Worker } from 'node:worker_threads';
-import { fileErrorText } from '@circlet/shared/adapters/file-errors.ts';
+import { fileErrorText } from '@circlet/shared/io/file-errors.ts';
 import type { LogEvent } from '@circlet/shared/host/machine.ts';
 import { engineFor } from './engines/data-directory.ts';
 import { rescueOrQuarantine } from './engines/durable/damage.ts';

@@ -1,6 +1,6 @@
 import { existsSync, readFileSync, renameSync, writeFileSync } from 'node:fs';
 import { gunzipSync, gzipSync } from 'node:zlib';
-import { fileErrorText } from '@circlet/shared/adapters/file-errors.ts';
+import { fileErrorText } from '@circlet/shared/io/file-errors.ts';
 import { Reader } from '@circlet/shared/codec/bytes.ts';
 import type { EventLog } from '@circlet/shared/diagnostics/event-log.ts';
 import type { LogEvent } from '@circlet/shared/host/machine.ts';

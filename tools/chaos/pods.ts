@@ -4,7 +4,7 @@ import { existsSync, globSync, mkdirSync, readFileSync, rmSync, statSync, writeF
 import { basename, join } from 'node:path';
 import { Child, type ChildSpec } from '@circlet/cluster/child.ts';
 import { findNatsServer, NATS_SERVER_MISSING, natsAuthorization } from '@circlet/cluster/nats-server.ts';
-import { newSecrets } from '@circlet/shared/adapters/secrets.ts';
+import { newSecrets } from '@circlet/shared/io/secrets.ts';
 import { must } from '@circlet/shared/assert.ts';
 import type { Role } from '@circlet/shared/host/machine.ts';
 import { nkeys } from '@nats-io/transport-node';

@@ -1,4 +1,4 @@
-import type { MemoryBus } from '@circlet/shared/adapters/memory-bus.ts';
+import type { MemoryBus } from '@circlet/shared/io/memory-bus.ts';
 import { Reader } from '@circlet/shared/codec/bytes.ts';
 import type { Transport } from '@circlet/shared/host/ports.ts';
 import type { Prng } from '@circlet/shared/prng.ts';

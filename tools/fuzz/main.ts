@@ -3,7 +3,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { monitorEventLoopDelay } from 'node:perf_hooks';
 import { startEmbedded } from '@circlet/cluster/embedded.ts';
-import { MemoryBus } from '@circlet/shared/adapters/memory-bus.ts';
+import { MemoryBus } from '@circlet/shared/io/memory-bus.ts';
 import type { Address } from '@circlet/shared/host/machine.ts';
 import { Prng } from '@circlet/shared/prng.ts';
 import { program } from 'commander';

@@ -49,7 +49,7 @@ const BANNED = [
   ['asynchrony', 'export async function x() {}', 'async'],
   ['a Node module', "import { x } from 'node:fs';\nexport const y = x;", 'node:fs'],
   ['a package', "import { Hono } from 'hono';\nexport const y = Hono;", 'hono'],
-  ['an adapter', "import { x } from './adapters/nats-transport.ts';\nexport const y = x;", 'adapters'],
+  ['I/O', "import { x } from './io/nats-transport.ts';\nexport const y = x;", 'io/'],
 ] as const;
 
 for (const file of PURE) {
@@ -76,8 +76,8 @@ it.each([
   ['coordinator/src/core/lint-probe.ts', '@circlet/reconcile/reconcilers.ts'],
   ['simulator/src/lint-probe.ts', '@circlet/cluster/start.ts'],
   ['shared/src/lint-probe.ts', '../../storage/src/pod.ts'],
-  ['shared/src/adapters/lint-probe.ts', '../../../storage/src/pod.ts'],
-  ['shared/src/adapters/lint-probe.ts', '@circlet/storage/pod.ts'],
+  ['shared/src/io/lint-probe.ts', '../../../storage/src/pod.ts'],
+  ['shared/src/io/lint-probe.ts', '@circlet/storage/pod.ts'],
   ['otel/src/lint-probe.ts', '../../shared/src/host/machine.ts'],
   ['coordinator/src/lint-probe.ts', '../../cluster/src/start.ts'],
   ['storage/src/lint-probe.ts', '../../shared/src/host/machine.ts'],

@@ -1,4 +1,4 @@
-import { expiryOf } from '@circlet/shared/adapters/certificate-expiry.ts';
+import { expiryOf } from '@circlet/shared/io/certificate-expiry.ts';
 import { EXIT } from '../output/exit-codes.ts';
 import { Failure } from '../output/failure.ts';
 import { formatTable } from '../output/table.ts';

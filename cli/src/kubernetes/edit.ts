@@ -3,7 +3,7 @@ import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { text as readAll } from 'node:stream/consumers';
-import { parseSecrets, SecretsError } from '@circlet/shared/adapters/secrets.ts';
+import { parseSecrets, SecretsError } from '@circlet/shared/io/secrets.ts';
 import { EXIT } from '../output/exit-codes.ts';
 import { Failure } from '../output/failure.ts';
 import { say } from '../output/terminal.ts';

@@ -1,5 +1,5 @@
 import { randomBytes } from 'node:crypto';
-import { newSecrets } from '@circlet/shared/adapters/secrets.ts';
+import { newSecrets } from '@circlet/shared/io/secrets.ts';
 import { nkeys } from '@nats-io/transport-node';
 
 /** The DNS names that the NATS StatefulSet and its Service give the servers. */

@@ -1,6 +1,6 @@
 import { CircletError, type Problem } from '@circlet/client/index.ts';
 import { RETRYABLE_STATUS } from '@circlet/client/problems.ts';
-import { fileCause } from '@circlet/shared/adapters/file-errors.ts';
+import { fileCause } from '@circlet/shared/io/file-errors.ts';
 import { codeOf } from '../support/client-results.ts';
 import { EXIT, type ExitCode } from './exit-codes.ts';
 import { formatDuration } from './duration.ts';

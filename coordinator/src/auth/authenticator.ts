@@ -1,4 +1,4 @@
-import type { CredentialExpiry } from '@circlet/shared/adapters/certificate-expiry.ts';
+import type { CredentialExpiry } from '@circlet/shared/io/certificate-expiry.ts';
 import { type Problem, Refused } from '../service/problems.ts';
 import { hash } from '../node/builtins.ts';
 import type { Access, AccessEntry } from './access-file.ts';

@@ -1,4 +1,4 @@
-import type { CredentialExpiry } from '@circlet/shared/adapters/certificate-expiry.ts';
+import type { CredentialExpiry } from '@circlet/shared/io/certificate-expiry.ts';
 import { ATOMIC_PREFIX, LOCKS_PREFIX } from '@circlet/api/codes.ts';
 import { assert } from '@circlet/shared/assert.ts';
 import type { Tracer } from '@circlet/otel/traces/tracing.ts';

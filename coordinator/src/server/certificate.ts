@@ -1,5 +1,5 @@
 import { createSecureContext } from 'node:tls';
-import { type CredentialExpiry, expiryOf } from '@circlet/shared/adapters/certificate-expiry.ts';
+import { type CredentialExpiry, expiryOf } from '@circlet/shared/io/certificate-expiry.ts';
 import type { LogEvent } from '@circlet/shared/host/machine.ts';
 import { must } from '@circlet/shared/assert.ts';
 import { watchFiles } from '../node/watch-files.ts';

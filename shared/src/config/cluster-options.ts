@@ -44,7 +44,7 @@ export const clusterOptions = {
   }),
 } as const;
 
-/** The files that authenticate a process to NATS; see `adapters/nats-dial.ts`. */
+/** The files that authenticate a process to NATS; see `io/nats-dial.ts`. */
 export interface NatsCredentials {
   readonly nkeyFile: string | undefined;
   readonly caFile: string | undefined;

@@ -3,7 +3,7 @@ import type { Message, ReplicaRequest } from '../protocol/message.ts';
 import type { Channel } from '../protocol/subjects.ts';
 
 /**
- * The interfaces through which a host reaches the outside. `adapters/` has the real ones; the simulator has
+ * The interfaces through which a host reaches the outside. `io/` has the real ones; the simulator has
  * its own.
  */
 export interface Clock {

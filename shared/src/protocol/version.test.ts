@@ -2,7 +2,7 @@ import { createHash } from 'node:crypto';
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { describe, expect, it } from 'vitest';
-import { identityOf } from '../adapters/identity.ts';
+import { identityOf } from '../io/identity.ts';
 import { contextSchema } from '../causality/context.ts';
 import type { KeyState } from '../causality/key-state.ts';
 import { digestOf, encodeState } from '../causality/state-codec.ts';

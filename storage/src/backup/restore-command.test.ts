@@ -1,7 +1,7 @@
 import { cpSync, existsSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { identityOf } from '@circlet/shared/adapters/identity.ts';
-import { newSecrets, readSecrets } from '@circlet/shared/adapters/secrets.ts';
+import { identityOf } from '@circlet/shared/io/identity.ts';
+import { newSecrets, readSecrets } from '@circlet/shared/io/secrets.ts';
 import { RELEASE } from '@circlet/shared/testing/releases.ts';
 import { temporaryFolder } from '@circlet/shared/testing/temporary-folder.ts';
 import { beforeEach, expect, it, onTestFinished, vi } from 'vitest';

@@ -1,6 +1,6 @@
 import { join } from 'node:path';
-import { identityOf } from '@circlet/shared/adapters/identity.ts';
-import { readSecrets } from '@circlet/shared/adapters/secrets.ts';
+import { identityOf } from '@circlet/shared/io/identity.ts';
+import { readSecrets } from '@circlet/shared/io/secrets.ts';
 import { foundingConfig } from '@circlet/shared/config/cluster-options.ts';
 import {
   argumentsFor,

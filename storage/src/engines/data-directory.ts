@@ -1,6 +1,6 @@
 import { readdirSync, readFileSync, renameSync, rmSync, statSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { makeDirectory } from '@circlet/shared/adapters/file-errors.ts';
+import { makeDirectory } from '@circlet/shared/io/file-errors.ts';
 import { exists } from '../exists.ts';
 import { ROCKSDB } from '../rocksdb/definition.ts';
 import { SQLITE } from '../sqlite/definition.ts';

@@ -1,7 +1,7 @@
 import { accessSync, cpSync, existsSync, rmSync, writeSync } from 'node:fs';
 import { constants } from 'node:os';
 import { join } from 'node:path';
-import { fileErrorText } from '@circlet/shared/adapters/file-errors.ts';
+import { fileErrorText } from '@circlet/shared/io/file-errors.ts';
 import { must } from '@circlet/shared/assert.ts';
 import { engineFor } from '../../src/engines/data-directory.ts';
 import { markDamage } from '../../src/engines/durable/damage.ts';

@@ -5,7 +5,7 @@ import { ringSchema } from '@circlet/api/cluster.ts';
 import { type LocalCluster, startLocalCluster } from '@circlet/cluster/testing/local-cluster.ts';
 import { until, untilSucceeds } from '@circlet/cluster/testing/until.ts';
 import { ContextTokens } from '@circlet/coordinator/service/context-token.ts';
-import { readSecrets } from '@circlet/shared/adapters/secrets.ts';
+import { readSecrets } from '@circlet/shared/io/secrets.ts';
 import { rangeOf } from '@circlet/shared/merkle/range.ts';
 import { cpuUs } from './cpu.ts';
 import { fillStores, locate, nameOf } from './filled-store.ts';

@@ -2,7 +2,7 @@ import { spawnSync } from 'node:child_process';
 import { chmodSync, cpSync, existsSync, mkdirSync, readFileSync, symlinkSync, writeFileSync } from 'node:fs';
 import { basename, join } from 'node:path';
 import { findNatsServer } from '@circlet/cluster/nats-server.ts';
-import { newSecrets } from '@circlet/shared/adapters/secrets.ts';
+import { newSecrets } from '@circlet/shared/io/secrets.ts';
 import { afterAll, afterEach, beforeAll, describe, expect, it } from 'vitest';
 import { copyInto, librariesOf } from '../../../deploy/testing/images.ts';
 import { type NetworkNamespace, networkNamespace } from '../../../deploy/testing/network-namespace.ts';

@@ -4,7 +4,7 @@ import { freePorts } from '@circlet/cluster/free-ports.ts';
 import { findNatsServer } from '@circlet/cluster/nats-server.ts';
 import { exportTo, startReceiver } from '@circlet/cluster/testing/trace-receiver.ts';
 import { ReceivedTraces } from '@circlet/cluster/testing/received-traces.ts';
-import { newSecrets } from '@circlet/shared/adapters/secrets.ts';
+import { newSecrets } from '@circlet/shared/io/secrets.ts';
 import { must } from '@circlet/shared/assert.ts';
 import { platformPackage } from '@circlet/shared/find-node';
 import { afterAll, afterEach, beforeAll, describe, expect, it } from 'vitest';

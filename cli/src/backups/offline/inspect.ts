@@ -1,5 +1,5 @@
 import type { ClusterBackup } from '@circlet/api/backups.ts';
-import { fileErrorText } from '@circlet/shared/adapters/file-errors.ts';
+import { fileErrorText } from '@circlet/shared/io/file-errors.ts';
 import { degradedGuarantee } from '@circlet/shared/protocol/operator-node/backup.ts';
 import {
   areTorn,

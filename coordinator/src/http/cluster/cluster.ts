@@ -1,5 +1,5 @@
 import type { ClusterSummary, KeyLocation, NodeList, RingLayout } from '@circlet/api/cluster.ts';
-import type { CredentialExpiry } from '@circlet/shared/adapters/certificate-expiry.ts';
+import type { CredentialExpiry } from '@circlet/shared/io/certificate-expiry.ts';
 import { lastingAlarms } from '@circlet/shared/diagnostics/alarms.ts';
 import type { EventLog } from '@circlet/shared/diagnostics/event-log.ts';
 import { BUCKET_BYTES_MAX, KEY_BYTES_MAX } from '@circlet/shared/protocol/limits.ts';

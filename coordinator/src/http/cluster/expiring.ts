@@ -1,5 +1,5 @@
 import type { ClusterSummary } from '@circlet/api/cluster.ts';
-import type { CredentialExpiry } from '@circlet/shared/adapters/certificate-expiry.ts';
+import type { CredentialExpiry } from '@circlet/shared/io/certificate-expiry.ts';
 
 /** The alert CircletCredentialExpires uses the same periods. */
 const NOTICE_DAYS = { token: 14, certificate: 30, ca: 30 };

@@ -1,7 +1,7 @@
 import { createReadStream } from 'node:fs';
 import { mkdir, open, readdir, rename, rm } from 'node:fs/promises';
 import { dirname, join } from 'node:path';
-import { fileCause } from '@circlet/shared/adapters/file-errors.ts';
+import { fileCause } from '@circlet/shared/io/file-errors.ts';
 import { NoSuchFile, type Repository } from './repository.ts';
 
 /** Sync this often, because one large flush at the end would saturate the disk for other users. */

@@ -1,6 +1,6 @@
 import { readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { dirname } from 'node:path';
-import { UnwritableError } from '@circlet/shared/adapters/file-errors.ts';
+import { UnwritableError } from '@circlet/shared/io/file-errors.ts';
 import type { LogEvent } from '@circlet/shared/host/machine.ts';
 import { exists } from '../../exists.ts';
 import { syncDirectory } from '../../sync-directory.ts';

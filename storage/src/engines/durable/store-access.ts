@@ -1,6 +1,6 @@
 import { statSync } from 'node:fs';
 import { dirname } from 'node:path';
-import { makeDirectory, UnwritableError, whyUnwritable } from '@circlet/shared/adapters/file-errors.ts';
+import { makeDirectory, UnwritableError, whyUnwritable } from '@circlet/shared/io/file-errors.ts';
 import { ballastPathOf } from './ballast.ts';
 import { StoreUnusable } from '../errors.ts';
 import type { StoreFiles } from './durable-engine.ts';

@@ -1,6 +1,6 @@
 import { closeSync, fstatSync, openSync, readdirSync, readSync } from 'node:fs';
 import { join } from 'node:path';
-import { fileCause } from '@circlet/shared/adapters/file-errors.ts';
+import { fileCause } from '@circlet/shared/io/file-errors.ts';
 import { exists } from '../../exists.ts';
 import { StoreUnusable } from '../errors.ts';
 import type { StoreFiles } from './durable-engine.ts';
