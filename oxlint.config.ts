@@ -6,19 +6,17 @@ import { type DummyRuleMap, defineConfig } from 'oxlint';
  * tools/scripts/lint.long.test.ts checks that each rule rejects a violation.
  */
 
-/** The workspaces that the source of each workspace may import. */
+/** The workspaces that the source of each workspace may import, or the folders of them. */
 const LADDER = {
   shared: [],
-  api: ['shared'],
   otel: [],
-  reconcile: ['shared'],
-  client: ['api'],
-  cli: ['api', 'client', 'reconcile'],
+  client: ['shared/api'],
+  cli: ['shared/api', 'client', 'coordinator/reconcile'],
   storage: ['shared', 'otel'],
-  console: ['shared', 'api', 'client'],
-  coordinator: ['shared', 'api', 'otel', 'reconcile', 'console'],
-  simulator: ['shared', 'api', 'storage', 'coordinator'],
-  cluster: ['shared', 'api', 'client', 'otel', 'storage', 'coordinator'],
+  console: ['shared', 'client'],
+  coordinator: ['shared', 'otel', 'console'],
+  simulator: ['shared', 'storage', 'coordinator'],
+  cluster: ['shared', 'client', 'otel', 'storage', 'coordinator'],
 } as const satisfies Record<string, readonly string[]>;
 
 /** Top-level folders that are not part of the product. */
@@ -67,10 +65,16 @@ function allowEnginesAndForbid(...patterns: Forbidden[]): DummyRuleMap {
 function ladder(workspace: keyof typeof LADDER, ...more: readonly string[]): readonly Forbidden[] {
   const all = Object.keys(LADDER) as (keyof typeof LADDER)[];
   const below: readonly string[] = [...LADDER[workspace], ...more];
-  const others = all.filter((name) => !below.includes(name)).join('|');
+  const others = all
+    .filter((name) => !below.includes(name))
+    .map((name) => {
+      const folder = below.find((each) => each.startsWith(`${name}/`));
+      return folder === undefined ? `${name}(/|$)` : `${name}/(?!${folder.slice(name.length + 1)}/)`;
+    })
+    .join('|');
   return [
     {
-      regex: `^@circlet/(${others})(/|$)`,
+      regex: `^@circlet/(${others})`,
       message: `${workspace} may import ${below.join(', ') || 'no other workspace'}.`,
     },
     {
@@ -126,8 +130,8 @@ function coreRules(workspace: 'storage' | 'coordinator', above: string): DummyRu
     ...forbidImports(
       { regex: '^[^.@]|^@[^c]|^@c[^i]', message: 'A core must not import packages or Node modules.' },
       {
-        regex: '^@circlet/(api|client|otel|reconcile)',
-        message: 'A core may import only itself and shared.',
+        regex: '^@circlet/(shared/api|client|otel)',
+        message: 'A core may import only itself and the pure parts of shared.',
       },
       { regex: above, message: 'A core must not import the layers above it.' },
       NO_IO,
@@ -184,6 +188,14 @@ export default defineConfig({
       files: ['coordinator/src/node/**/*.ts'],
       rules: forbidImports(NO_OTHER_FOLDER, ...ladder('coordinator')),
     },
+    // The command runs merge modules too, and must not load a coordinator for that.
+    {
+      files: ['coordinator/src/reconcile/**/*.ts'],
+      rules: forbidImports(
+        { regex: '^\\.\\./|^@circlet/(otel|console)', message: 'reconcile/ may import only shared.' },
+        ...ladder('coordinator'),
+      ),
+    },
     {
       files: ['shared/src/**/*.ts'],
       rules: {
@@ -191,13 +203,14 @@ export default defineConfig({
         ...forbidImports(
           { regex: '^[^.]', message: 'shared is pure and may import only itself.' },
           NO_IO,
+          { regex: '/api/', message: 'The HTTP schemas build on the rest of shared.' },
           ...ladder('shared'),
         ),
       },
     },
-    // This is the only part of shared that does I/O.
+    // These parts of shared are not pure: one does I/O, and the other uses a library.
     {
-      files: ['shared/src/io/**/*.ts'],
+      files: ['shared/src/{io,api}/**/*.ts'],
       rules: {
         'oxc/no-async-await': 'off',
         'no-restricted-globals': 'off',

@@ -1,7 +1,7 @@
 import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { checkFile } from '@circlet/reconcile/module-process.ts';
+import { checkFile } from '@circlet/coordinator/reconcile/module-process.ts';
 import { expect, it } from 'vitest';
 
 const page = readFileSync(join(import.meta.dirname, 'concepts/reconciliation.md'), 'utf8');

@@ -1,4 +1,4 @@
-import { refuseRepeatedSelectors } from '@circlet/api/repeated-options.ts';
+import { refuseRepeatedSelectors } from '@circlet/shared/api/repeated-options.ts';
 import type { Command } from 'commander';
 import manifest from '../package.json' with { type: 'json' };
 import { addBackup } from './commands/backup.ts';

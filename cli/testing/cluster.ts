@@ -1,6 +1,6 @@
-import { PROBLEMS, type ProblemCode } from '@circlet/api/codes.ts';
-import type { BatchResult, KeyPage } from '@circlet/api/objects.ts';
-import type { ProblemBody } from '@circlet/api/problems.ts';
+import { PROBLEMS, type ProblemCode } from '@circlet/shared/api/codes.ts';
+import type { BatchResult, KeyPage } from '@circlet/shared/api/objects.ts';
+import type { ProblemBody } from '@circlet/shared/api/problems.ts';
 import type { EmbeddedCluster } from '@circlet/cluster/embedded.ts';
 import { type Fault, type FaultProxy, respond } from '@circlet/cluster/testing/fault-proxy.ts';
 import { clusterForFile, proxyTo } from '@circlet/cluster/testing/fixtures.ts';

@@ -1,4 +1,4 @@
-import type * as wire from '@circlet/api/objects.ts';
+import type * as wire from '@circlet/shared/api/objects.ts';
 import { bodyBytes, toBase64, toUtf8 } from './bytes.ts';
 import { asCircletError, CircletError, invalidParameter, withOutcome } from './errors.ts';
 import type { SendOptions } from './transport/call.ts';

@@ -1,4 +1,4 @@
-import type * as wire from '@circlet/api/objects.ts';
+import type * as wire from '@circlet/shared/api/objects.ts';
 import { fromBase64, fromUtf8, parseJson } from './bytes.ts';
 import { CircletError, type Outcome, withOutcome } from './errors.ts';
 import { asExplanation, problemError, responseError, saysNoValue } from './problems.ts';

@@ -1,8 +1,8 @@
-import type { BucketDocument, BucketProperties, Usage } from '@circlet/api/buckets.ts';
-import type { ClusterSummary, KeyLocation, NodeList } from '@circlet/api/cluster.ts';
-import type { Explanation } from '@circlet/api/explanation.ts';
-import type { Conflict } from '@circlet/api/objects.ts';
-import type { ProblemBody } from '@circlet/api/problems.ts';
+import type { BucketDocument, BucketProperties, Usage } from '@circlet/shared/api/buckets.ts';
+import type { ClusterSummary, KeyLocation, NodeList } from '@circlet/shared/api/cluster.ts';
+import type { Explanation } from '@circlet/shared/api/explanation.ts';
+import type { Conflict } from '@circlet/shared/api/objects.ts';
+import type { ProblemBody } from '@circlet/shared/api/problems.ts';
 import * as serverLimits from '@circlet/shared/protocol/limits.ts';
 import { expect, expectTypeOf, it } from 'vitest';
 import type * as client from './index.ts';

@@ -1,6 +1,6 @@
-import { atomicKeysSchema, patchResultSchema } from '@circlet/api/atomic.ts';
-import { explanationSchema } from '@circlet/api/explanation.ts';
-import { problemSchema } from '@circlet/api/problems.ts';
+import { atomicKeysSchema, patchResultSchema } from '@circlet/shared/api/atomic.ts';
+import { explanationSchema } from '@circlet/shared/api/explanation.ts';
+import { problemSchema } from '@circlet/shared/api/problems.ts';
 import { afterAll, beforeAll, expect, it, vi } from 'vitest';
 import { exportTo, type Receiver, startReceiver } from '../testing/trace-receiver.ts';
 import { ReceivedTraces } from '../testing/received-traces.ts';

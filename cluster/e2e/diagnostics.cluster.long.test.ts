@@ -1,7 +1,7 @@
 import { mkdtempSync, readFileSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import type { EventList } from '@circlet/api/diagnostics.ts';
+import type { EventList } from '@circlet/shared/api/diagnostics.ts';
 import { afterAll, expect, it, onTestFinished } from 'vitest';
 import { circlet, circletOutput } from '../testing/circlet.ts';
 import { clientAt } from '../testing/client.ts';

@@ -1,5 +1,5 @@
 import { join } from 'node:path';
-import type { HintList } from '@circlet/api/hints.ts';
+import type { HintList } from '@circlet/shared/api/hints.ts';
 import { afterAll, beforeAll, expect, it } from 'vitest';
 import { checkValues, clientAt, nodes, putValues, textAt } from '../testing/client.ts';
 import { type LocalCluster, startLocalCluster } from '../testing/local-cluster.ts';

@@ -5,7 +5,7 @@ import { join } from 'node:path';
 import { must } from '@circlet/shared/assert.ts';
 import { INSTRUMENTS, type Instrument } from '@circlet/otel/metrics/instruments.ts';
 import { exportTo, type Receiver, startReceiver } from '../testing/trace-receiver.ts';
-import type { TraceSpan } from '@circlet/api/dev.ts';
+import type { TraceSpan } from '@circlet/shared/api/dev.ts';
 import { ReceivedTraces } from '../testing/received-traces.ts';
 import { afterAll, beforeAll, beforeEach, describe, expect, it, onTestFinished } from 'vitest';
 import { circlet, circletOutput } from '../testing/circlet.ts';

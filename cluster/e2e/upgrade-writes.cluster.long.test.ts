@@ -1,7 +1,7 @@
 import { mkdtempSync, readFileSync, rmSync, symlinkSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import type { LockBody } from '@circlet/api/locks.ts';
+import type { LockBody } from '@circlet/shared/api/locks.ts';
 import { RELEASE } from '@circlet/shared/testing/releases.ts';
 import { expect, it, onTestFinished } from 'vitest';
 import { clientAt } from '../testing/client.ts';

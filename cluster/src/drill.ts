@@ -1,7 +1,7 @@
 import { globSync } from 'node:fs';
 import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
-import type { NodeList } from '@circlet/api/cluster.ts';
+import type { NodeList } from '@circlet/shared/api/cluster.ts';
 import { degradedGuarantee } from '@circlet/shared/protocol/operator-node/backup.ts';
 import { areTorn } from '@circlet/storage/backup/catalog.ts';
 import { findNamedBackup } from '@circlet/storage/backup/find-backup.ts';

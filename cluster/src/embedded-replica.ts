@@ -1,4 +1,4 @@
-import { type ReplicaState, SLOW_REPLICA_MS } from '@circlet/api/dev.ts';
+import { type ReplicaState, SLOW_REPLICA_MS } from '@circlet/shared/api/dev.ts';
 import type { MemoryBus } from '@circlet/shared/io/memory-bus.ts';
 import type { Transport } from '@circlet/shared/host/ports.ts';
 import { StoragePod, type StoragePodOptions } from '@circlet/storage/pod.ts';

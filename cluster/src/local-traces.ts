@@ -1,4 +1,4 @@
-import { SPAN_KINDS, type TraceSpan } from '@circlet/api/dev.ts';
+import { SPAN_KINDS, type TraceSpan } from '@circlet/shared/api/dev.ts';
 import { createLogger } from '@circlet/otel/log.ts';
 import { Sampler } from '@circlet/otel/traces/sampler.ts';
 import type { Span } from '@circlet/otel/traces/span.ts';

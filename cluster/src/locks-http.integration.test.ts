@@ -1,5 +1,5 @@
 import { hash, randomUUID } from 'node:crypto';
-import type { LockBody } from '@circlet/api/locks.ts';
+import type { LockBody } from '@circlet/shared/api/locks.ts';
 import { connect } from '@circlet/client/index.ts';
 import { LOCK_QUEUE_PREFIX } from '@circlet/client/names.ts';
 import type { CoordinatorPod } from '@circlet/coordinator/pod.ts';

@@ -1,5 +1,5 @@
 import { randomUUID } from 'node:crypto';
-import type { LockBody } from '@circlet/api/locks.ts';
+import type { LockBody } from '@circlet/shared/api/locks.ts';
 import { expect, it } from 'vitest';
 import { clusterForFile } from '../testing/fixtures.ts';
 

@@ -1,7 +1,7 @@
 import { rmSync } from 'node:fs';
 import { resolve } from 'node:path';
 import { Command } from 'commander';
-import { refuseRepeatedSelectors } from '@circlet/api/repeated-options.ts';
+import { refuseRepeatedSelectors } from '@circlet/shared/api/repeated-options.ts';
 import {
   fileErrorText,
   makeDirectory,

@@ -4,7 +4,7 @@ import { mkdtempSync, readdirSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { promisify } from 'node:util';
-import type { TraceDetail, TraceSpan } from '@circlet/api/dev.ts';
+import type { TraceDetail, TraceSpan } from '@circlet/shared/api/dev.ts';
 import { RELEASE } from '@circlet/shared/testing/releases.ts';
 import { expect, it, onTestFinished, vi } from 'vitest';
 import { ReceivedTraces } from '../testing/received-traces.ts';

@@ -4,7 +4,7 @@ import { resolve } from 'node:path';
 import { Command, InvalidArgumentError, Option } from 'commander';
 import { coordinatorOptions } from '@circlet/coordinator/options.ts';
 import { ignoredLogEvent, unknownVariables } from '@circlet/shared/config/ignored-settings.ts';
-import { refuseRepeatedSelectors } from '@circlet/api/repeated-options.ts';
+import { refuseRepeatedSelectors } from '@circlet/shared/api/repeated-options.ts';
 import { fileErrorText } from '@circlet/shared/io/file-errors.ts';
 import { stopOnSignal } from '@circlet/shared/io/signals.ts';
 import { sendLastSpans } from '@circlet/otel/traces/tracing.ts';

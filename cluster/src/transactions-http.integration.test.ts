@@ -1,6 +1,6 @@
 import { hash, randomUUID } from 'node:crypto';
-import { explanationSchema } from '@circlet/api/explanation.ts';
-import { snapshotResultSchema } from '@circlet/api/transactions.ts';
+import { explanationSchema } from '@circlet/shared/api/explanation.ts';
+import { snapshotResultSchema } from '@circlet/shared/api/transactions.ts';
 import { connect } from '@circlet/client/index.ts';
 import type { CoordinatorPod } from '@circlet/coordinator/pod.ts';
 import { serveApi } from '@circlet/coordinator/serve.ts';

@@ -1,4 +1,4 @@
-import type { ChangeRequest } from '@circlet/api/changes.ts';
+import type { ChangeRequest } from '@circlet/shared/api/changes.ts';
 import { must } from '@circlet/shared/assert.ts';
 import type { Layout } from '../src/layout.ts';
 import { changeStatus, clientAt } from './client.ts';

@@ -1,4 +1,4 @@
-import type { ChangeStatus } from '@circlet/api/changes.ts';
+import type { ChangeStatus } from '@circlet/shared/api/changes.ts';
 import {
   CircletError,
   connect,

@@ -1,5 +1,5 @@
 import { execFileSync, spawnSync } from 'node:child_process';
-import { mkdirSync, readdirSync, symlinkSync } from 'node:fs';
+import { mkdirSync, readFileSync, symlinkSync } from 'node:fs';
 import { join } from 'node:path';
 
 const ROOT = join(import.meta.dirname, '../..');
@@ -18,7 +18,10 @@ export function previousReleaseIn(folder: string, commit: string): string {
   execFileSync('git', ['archive', '--output', `${root}.tar`, commit], { cwd: ROOT });
   execFileSync('tar', ['-xf', `${root}.tar`, '-C', root]);
   symlinkSync(join(ROOT, 'node_modules'), join(folder, 'node_modules'));
-  for (const workspace of readdirSync(join(ROOT, 'node_modules/@circlet')))
+  const { workspaces } = JSON.parse(readFileSync(join(root, 'package.json'), 'utf8')) as {
+    workspaces: string[];
+  };
+  for (const workspace of workspaces)
     symlinkSync(join(root, workspace), join(root, 'node_modules/@circlet', workspace));
   return root;
 }

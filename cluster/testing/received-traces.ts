@@ -1,4 +1,4 @@
-import { SPAN_KINDS, type TraceSpan } from '@circlet/api/dev.ts';
+import { SPAN_KINDS, type TraceSpan } from '@circlet/shared/api/dev.ts';
 import * as z from 'zod';
 import { TraceStore } from '../src/trace-viewer/trace-store.ts';
 

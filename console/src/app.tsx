@@ -1,4 +1,4 @@
-import type { ConsoleSettings } from '@circlet/api/console.ts';
+import type { ConsoleSettings } from '@circlet/shared/api/console.ts';
 import { CircletError } from '@circlet/client/index.ts';
 import type { VNode } from 'preact';
 import { useEffect, useState } from 'preact/hooks';

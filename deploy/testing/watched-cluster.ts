@@ -6,7 +6,7 @@ import type { IncomingMessage } from 'node:http';
 import { request } from 'node:https';
 import { join } from 'node:path';
 import { text } from 'node:stream/consumers';
-import { withMissingStores } from '@circlet/api/missing-stores.ts';
+import { withMissingStores } from '@circlet/shared/api/missing-stores.ts';
 import { type LocalCluster, startLocalCluster } from '@circlet/cluster/testing/local-cluster.ts';
 import { must } from '@circlet/shared/assert.ts';
 import { selfSigned } from '@circlet/shared/testing/certificate.ts';

@@ -1,6 +1,6 @@
-import { check } from '@circlet/reconcile/check.ts';
-import type { Merge } from '@circlet/reconcile/contract.ts';
-import { mergeStored, storedSample } from '@circlet/reconcile/stored.ts';
+import { check } from '@circlet/coordinator/reconcile/check.ts';
+import type { Merge } from '@circlet/coordinator/reconcile/contract.ts';
+import { mergeStored, storedSample } from '@circlet/coordinator/reconcile/stored.ts';
 import { describe, expect, it } from 'vitest';
 import * as cart from './cart.ts';
 import * as jsonUnion from './json-union.ts';

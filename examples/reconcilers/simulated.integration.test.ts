@@ -1,4 +1,4 @@
-import { mergeStored, storedSample } from '@circlet/reconcile/stored.ts';
+import { mergeStored, storedSample } from '@circlet/coordinator/reconcile/stored.ts';
 import { must } from '@circlet/shared/assert.ts';
 import { Prng } from '@circlet/shared/prng.ts';
 import { Story, valueOf } from '@circlet/simulator/src/scenarios/story.ts';

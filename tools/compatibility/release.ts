@@ -19,6 +19,10 @@ const CLIENTS = [
   ...['express-rate-limit', 'express-session', 'keyv', 'unstorage'].map((name) => `adapters/${name}.ts`),
 ];
 
+/** Returns where a module of a release up to 0.6.0 is today. */
+const todaysPathOf = (path: string): string =>
+  path.replace(/^reconcile\/src\//, 'coordinator/src/reconcile/');
+
 /** An unpacked release whose entry points lead to today's code. Its tests, helpers and other modules stay as they were. */
 export class Release {
   readonly root: string;
@@ -72,7 +76,7 @@ export class Release {
 
   #redirect(modules: readonly string[]): void {
     for (const path of modules) {
-      const todays = JSON.stringify(join(ROOT, path));
+      const todays = JSON.stringify(join(ROOT, todaysPathOf(path)));
       const ofDefault = /^export default/m.test(this.read(path))
         ? `export { default } from ${todays};\n`
         : '';

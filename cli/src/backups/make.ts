@@ -1,4 +1,4 @@
-import type { Backup } from '@circlet/api/backups.ts';
+import type { Backup } from '@circlet/shared/api/backups.ts';
 import { CircletError } from '@circlet/client/index.ts';
 import { pause } from '@circlet/client/transport/retry.ts';
 import { reasonOf } from '../output/failure.ts';

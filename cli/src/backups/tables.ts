@@ -1,4 +1,4 @@
-import type { Backup, ClusterBackup } from '@circlet/api/backups.ts';
+import type { Backup, ClusterBackup } from '@circlet/shared/api/backups.ts';
 import { formatBytes, formatCount } from '../output/human.ts';
 import type { Column } from '../output/table.ts';
 

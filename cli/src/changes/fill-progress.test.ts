@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest';
-import type { ChangeStatus } from '@circlet/api/changes.ts';
+import type { ChangeStatus } from '@circlet/shared/api/changes.ts';
 import { FillProgress, fillTable } from './fill-progress.ts';
 
 const MIB = 1024 * 1024;

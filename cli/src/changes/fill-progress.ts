@@ -1,4 +1,4 @@
-import type { ChangeStatus } from '@circlet/api/changes.ts';
+import type { ChangeStatus } from '@circlet/shared/api/changes.ts';
 import { formatDuration } from '../output/duration.ts';
 import { formatBytes, formatCount, formatReplicasChange, printable } from '../output/human.ts';
 import { type Column, formatTable } from '../output/table.ts';

@@ -1,4 +1,4 @@
-import type { ChangeRequest } from '@circlet/api/changes.ts';
+import type { ChangeRequest } from '@circlet/shared/api/changes.ts';
 import { usageFailure } from '../output/failure.ts';
 
 /**

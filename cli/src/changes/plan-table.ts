@@ -1,4 +1,4 @@
-import type { ChangeRequest, ChangePlan, DiskStats, TransferStats } from '@circlet/api/changes.ts';
+import type { ChangeRequest, ChangePlan, DiskStats, TransferStats } from '@circlet/shared/api/changes.ts';
 import { formatDuration } from '../output/duration.ts';
 import { formatBytes, formatCount, formatReplicasChange, plural, printable } from '../output/human.ts';
 import { type Column, formatTable } from '../output/table.ts';

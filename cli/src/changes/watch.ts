@@ -1,4 +1,4 @@
-import type { ChangeStatus } from '@circlet/api/changes.ts';
+import type { ChangeStatus } from '@circlet/shared/api/changes.ts';
 import { pause } from '@circlet/client/transport/retry.ts';
 import type { AdminClient } from '../support/admin.ts';
 import { plural, printable } from '../output/human.ts';

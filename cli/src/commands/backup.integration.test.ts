@@ -1,4 +1,4 @@
-import type { Backup } from '@circlet/api/backups.ts';
+import type { Backup } from '@circlet/shared/api/backups.ts';
 import { type Fault, respond } from '@circlet/cluster/testing/fault-proxy.ts';
 import { describe, expect, test } from 'vitest';
 import { type CliResult, jsonOf } from '../../testing/cli.ts';

@@ -1,5 +1,5 @@
 import { existsSync } from 'node:fs';
-import type { Backup, ClusterBackup } from '@circlet/api/backups.ts';
+import type { Backup, ClusterBackup } from '@circlet/shared/api/backups.ts';
 import { CircletError } from '@circlet/client/index.ts';
 import { pause } from '@circlet/client/transport/retry.ts';
 import type { Command } from 'commander';

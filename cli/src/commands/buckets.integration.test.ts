@@ -1,4 +1,4 @@
-import type { BucketList, Usage } from '@circlet/api/buckets.ts';
+import type { BucketList, Usage } from '@circlet/shared/api/buckets.ts';
 import { edit } from '@circlet/cluster/testing/fault-proxy.ts';
 import { expect, test } from 'vitest';
 import { type CliResult, jsonOf } from '../../testing/cli.ts';

@@ -1,4 +1,4 @@
-import type { BatchAnswer, KeyPage } from '@circlet/api/objects.ts';
+import type { BatchAnswer, KeyPage } from '@circlet/shared/api/objects.ts';
 import { connect, type RawClient } from '@circlet/client/index.ts';
 import { edit, type Fault, loseResponse } from '@circlet/cluster/testing/fault-proxy.ts';
 import { expect, test } from 'vitest';

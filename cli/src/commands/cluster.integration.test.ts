@@ -1,4 +1,4 @@
-import type { ChangePlan, ChangeProgress, ChangeStatus } from '@circlet/api/changes.ts';
+import type { ChangePlan, ChangeProgress, ChangeStatus } from '@circlet/shared/api/changes.ts';
 import { deadUrl, drop, type Fault, respond } from '@circlet/cluster/testing/fault-proxy.ts';
 import { embeddedClusterForFile } from '@circlet/cluster/testing/fixtures.ts';
 import { describe, expect, test, vi } from 'vitest';

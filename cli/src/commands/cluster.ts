@@ -1,4 +1,4 @@
-import type { ChangePlan, ChangeRequest } from '@circlet/api/changes.ts';
+import type { ChangePlan, ChangeRequest } from '@circlet/shared/api/changes.ts';
 import { Argument, type Command } from 'commander';
 import { AdminClient, type AdminOptions } from '../support/admin.ts';
 import { changeFrom, type Verb, VERBS } from '../changes/parse-change.ts';

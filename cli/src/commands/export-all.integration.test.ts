@@ -1,7 +1,7 @@
 import { existsSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
-import type { CallerAccess } from '@circlet/api/access.ts';
-import type { Usage } from '@circlet/api/buckets.ts';
+import type { CallerAccess } from '@circlet/shared/api/access.ts';
+import type { Usage } from '@circlet/shared/api/buckets.ts';
 import { connect } from '@circlet/client/index.ts';
 import { edit } from '@circlet/cluster/testing/fault-proxy.ts';
 import { clusterForFile } from '@circlet/cluster/testing/fixtures.ts';

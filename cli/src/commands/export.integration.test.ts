@@ -1,6 +1,6 @@
 import { existsSync, readdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';
-import type { KeyPage } from '@circlet/api/objects.ts';
+import type { KeyPage } from '@circlet/shared/api/objects.ts';
 import { edit } from '@circlet/cluster/testing/fault-proxy.ts';
 import { temporaryFolder } from '@circlet/shared/testing/temporary-folder.ts';
 import { expect, test } from 'vitest';

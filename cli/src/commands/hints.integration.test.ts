@@ -1,4 +1,4 @@
-import type { HintList, HintDiscardStatus } from '@circlet/api/hints.ts';
+import type { HintList, HintDiscardStatus } from '@circlet/shared/api/hints.ts';
 import { type Fault, respond } from '@circlet/cluster/testing/fault-proxy.ts';
 import { clusterForFile } from '@circlet/cluster/testing/fixtures.ts';
 import { allowLoggedErrors } from '@circlet/cluster/testing/logged-errors.ts';

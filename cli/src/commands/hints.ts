@@ -1,4 +1,4 @@
-import type { HintList, HintDiscardStatus, HintPair } from '@circlet/api/hints.ts';
+import type { HintList, HintDiscardStatus, HintPair } from '@circlet/shared/api/hints.ts';
 import type { Command } from 'commander';
 import { AdminClient, type AdminOptions, type DiscardPreview } from '../support/admin.ts';
 import { explainingAdminErrors } from '../changes/explain.ts';

@@ -10,7 +10,7 @@ import {
 import type { IncomingHttpHeaders } from 'node:http';
 import { join } from 'node:path';
 import { gzipSync } from 'node:zlib';
-import type { BatchAnswer } from '@circlet/api/objects.ts';
+import type { BatchAnswer } from '@circlet/shared/api/objects.ts';
 import {
   afterForwarding,
   drop,

@@ -1,6 +1,6 @@
 import { statSync } from 'node:fs';
 import { resolve } from 'node:path';
-import { withoutCookie } from '@circlet/api/busiest.ts';
+import { withoutCookie } from '@circlet/shared/api/busiest.ts';
 import type { CircletError } from '@circlet/client/index.ts';
 import { BATCH_OPERATIONS_MAX } from '@circlet/client/limits.ts';
 import { type Command, Option } from 'commander';

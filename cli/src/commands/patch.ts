@@ -1,5 +1,5 @@
 import { isUtf8 } from 'node:buffer';
-import { parseJsonText, repeatedName } from '@circlet/api/json-text.ts';
+import { parseJsonText, repeatedName } from '@circlet/shared/api/json-text.ts';
 import type { PatchOperation } from '@circlet/client/index.ts';
 import { isObject } from '@circlet/client/shape.ts';
 import { type Command, InvalidArgumentError } from 'commander';

@@ -1,8 +1,8 @@
 import { access } from 'node:fs/promises';
 import { basename } from 'node:path';
-import type { Accepted } from '@circlet/reconcile/check.ts';
-import { moduleName } from '@circlet/reconcile/module-name.ts';
-import { checkFile } from '@circlet/reconcile/module-process.ts';
+import type { Accepted } from '@circlet/coordinator/reconcile/check.ts';
+import { moduleName } from '@circlet/coordinator/reconcile/module-name.ts';
+import { checkFile } from '@circlet/coordinator/reconcile/module-process.ts';
 import type { Command } from 'commander';
 import { EXIT } from '../output/exit-codes.ts';
 import { Failure, fileFailure, usageFailure } from '../output/failure.ts';

@@ -1,5 +1,5 @@
 import { writeFile } from 'node:fs/promises';
-import type { ProcessList } from '@circlet/api/diagnostics.ts';
+import type { ProcessList } from '@circlet/shared/api/diagnostics.ts';
 import { CircletError } from '@circlet/client/index.ts';
 import type { Shape } from '@circlet/client/shape.ts';
 import type { Command } from 'commander';

@@ -1,4 +1,4 @@
-import type { ClusterSummary, KeyLocation, NodeList } from '@circlet/api/cluster.ts';
+import type { ClusterSummary, KeyLocation, NodeList } from '@circlet/shared/api/cluster.ts';
 import { edit } from '@circlet/cluster/testing/fault-proxy.ts';
 import { expect, test } from 'vitest';
 import { type CliResult, jsonOf, runCli } from '../../testing/cli.ts';

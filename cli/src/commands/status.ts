@@ -1,9 +1,13 @@
-import { adviceOn } from '@circlet/api/alarms.ts';
-import { causeOf, consequencesOf } from '@circlet/api/availability.ts';
-import { adviceOnMembers } from '@circlet/api/change-advice.ts';
-import { MISSING_STORE_ADVICE, withMissingStores, type WithStore } from '@circlet/api/missing-stores.ts';
-import { SLOW_NODE_ADVICE, slownessOf } from '@circlet/api/slow-nodes.ts';
-import { unevenZones, zoneWithHalf } from '@circlet/api/zones.ts';
+import { adviceOn } from '@circlet/shared/api/alarms.ts';
+import { causeOf, consequencesOf } from '@circlet/shared/api/availability.ts';
+import { adviceOnMembers } from '@circlet/shared/api/change-advice.ts';
+import {
+  MISSING_STORE_ADVICE,
+  withMissingStores,
+  type WithStore,
+} from '@circlet/shared/api/missing-stores.ts';
+import { SLOW_NODE_ADVICE, slownessOf } from '@circlet/shared/api/slow-nodes.ts';
+import { unevenZones, zoneWithHalf } from '@circlet/shared/api/zones.ts';
 import type { ClusterInfo, NodeInfo } from '@circlet/client/index.ts';
 import type { Command } from 'commander';
 import { statusOf } from '../support/client-results.ts';

@@ -1,5 +1,5 @@
-import { parseJsonText, placeOfMember, repeatedName } from '@circlet/api/json-text.ts';
-import type { TransactionResult } from '@circlet/api/transactions.ts';
+import { parseJsonText, placeOfMember, repeatedName } from '@circlet/shared/api/json-text.ts';
+import type { TransactionResult } from '@circlet/shared/api/transactions.ts';
 import { parseJson } from '@circlet/client/bytes.ts';
 import { CircletError, type Explanation, type TransportResponse } from '@circlet/client/index.ts';
 import { asExplanation } from '@circlet/client/problems.ts';

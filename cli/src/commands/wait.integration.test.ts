@@ -1,5 +1,5 @@
-import type { ChangeStatus } from '@circlet/api/changes.ts';
-import type { ClusterSummary, NodeList } from '@circlet/api/cluster.ts';
+import type { ChangeStatus } from '@circlet/shared/api/changes.ts';
+import type { ClusterSummary, NodeList } from '@circlet/shared/api/cluster.ts';
 import { edit, respond } from '@circlet/cluster/testing/fault-proxy.ts';
 import { expect, test } from 'vitest';
 import { jsonOf } from '../../testing/cli.ts';

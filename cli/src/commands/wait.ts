@@ -1,5 +1,5 @@
-import { adviceOn } from '@circlet/api/alarms.ts';
-import type { ChangeStatus } from '@circlet/api/changes.ts';
+import { adviceOn } from '@circlet/shared/api/alarms.ts';
+import type { ChangeStatus } from '@circlet/shared/api/changes.ts';
 import { isTransient } from '@circlet/client/final-refusal.ts';
 import { CircletError, type NodeInfo, type RawClient, type RequestOptions } from '@circlet/client/index.ts';
 import { jsonOf } from '@circlet/client/responses.ts';

@@ -1,6 +1,6 @@
 import { existsSync } from 'node:fs';
 import { join } from 'node:path';
-import { parseJsonText } from '@circlet/api/json-text.ts';
+import { parseJsonText } from '@circlet/shared/api/json-text.ts';
 import { EXIT } from '../output/exit-codes.ts';
 import { Failure } from '../output/failure.ts';
 import { shellWord } from '../output/shell.ts';

@@ -1,7 +1,7 @@
 import { hash } from 'node:crypto';
 import { isDeepStrictEqual } from 'node:util';
-import { AccessError, parseAccess } from '@circlet/api/access-file.ts';
-import { parseJsonText } from '@circlet/api/json-text.ts';
+import { AccessError, parseAccess } from '@circlet/shared/api/access-file.ts';
+import { parseJsonText } from '@circlet/shared/api/json-text.ts';
 import { EXIT } from '../output/exit-codes.ts';
 import { Failure } from '../output/failure.ts';
 import { sayWarning } from '../output/terminal.ts';

@@ -1,4 +1,4 @@
-import type { WithStore } from '@circlet/api/missing-stores.ts';
+import type { WithStore } from '@circlet/shared/api/missing-stores.ts';
 import type { ClusterInfo, NodeInfo } from '@circlet/client/index.ts';
 import { formatDuration } from './duration.ts';
 import { plural, printable } from './human.ts';

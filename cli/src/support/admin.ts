@@ -1,6 +1,6 @@
-import type { Backup, BackupList, ClusterBackup, ClusterBackupList } from '@circlet/api/backups.ts';
-import type { ChangePlan, ChangeProgress, ChangeRequest, ChangeStatus } from '@circlet/api/changes.ts';
-import type { HintList, HintDiscardStatus, HintPair } from '@circlet/api/hints.ts';
+import type { Backup, BackupList, ClusterBackup, ClusterBackupList } from '@circlet/shared/api/backups.ts';
+import type { ChangePlan, ChangeProgress, ChangeRequest, ChangeStatus } from '@circlet/shared/api/changes.ts';
+import type { HintList, HintDiscardStatus, HintPair } from '@circlet/shared/api/hints.ts';
 import { CircletError, connect, type RawClient, type RawRequest } from '@circlet/client/index.ts';
 import { RETRYABLE_STATUS } from '@circlet/client/problems.ts';
 import { jsonOf } from '@circlet/client/responses.ts';

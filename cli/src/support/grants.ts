@@ -1,4 +1,4 @@
-import type { CallerAccess } from '@circlet/api/access.ts';
+import type { CallerAccess } from '@circlet/shared/api/access.ts';
 import type { RawClient } from '@circlet/client/index.ts';
 import { jsonOf } from '@circlet/client/responses.ts';
 

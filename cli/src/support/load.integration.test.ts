@@ -1,6 +1,6 @@
 import { connect, createServer } from 'node:net';
 import { pipeline } from 'node:stream';
-import type { Traffic } from '@circlet/api/traffic.ts';
+import type { Traffic } from '@circlet/shared/api/traffic.ts';
 import { deadUrl, edit, listen } from '@circlet/cluster/testing/fault-proxy.ts';
 import { clusterForFile } from '@circlet/cluster/testing/fixtures.ts';
 import { expect, onTestFinished, test } from 'vitest';

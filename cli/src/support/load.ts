@@ -1,6 +1,6 @@
-import { formatPercent } from '@circlet/api/availability.ts';
-import { combined, type CombinedLoad, LABELS, notable, summaryOf } from '@circlet/api/busiest.ts';
-import type { BusyEntry, Load, Traffic } from '@circlet/api/traffic.ts';
+import { formatPercent } from '@circlet/shared/api/availability.ts';
+import { combined, type CombinedLoad, LABELS, notable, summaryOf } from '@circlet/shared/api/busiest.ts';
+import type { BusyEntry, Load, Traffic } from '@circlet/shared/api/traffic.ts';
 import { CircletError } from '@circlet/client/index.ts';
 import type { Shape } from '@circlet/client/shape.ts';
 import { reasonOf } from '../output/failure.ts';

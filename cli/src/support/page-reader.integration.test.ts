@@ -1,4 +1,4 @@
-import type { KeyPage } from '@circlet/api/objects.ts';
+import type { KeyPage } from '@circlet/shared/api/objects.ts';
 import { edit } from '@circlet/cluster/testing/fault-proxy.ts';
 import { beforeEach, expect, test } from 'vitest';
 import { bucket, cluster, proxy, useCluster } from '../../testing/cluster.ts';

@@ -1,5 +1,5 @@
-import type { EventList } from '@circlet/api/diagnostics.ts';
-import type { Traffic } from '@circlet/api/traffic.ts';
+import type { EventList } from '@circlet/shared/api/diagnostics.ts';
+import type { Traffic } from '@circlet/shared/api/traffic.ts';
 import { CircletError, type RawClient } from '@circlet/client/index.ts';
 import type { Shape } from '@circlet/client/shape.ts';
 import { formatDuration } from '../output/duration.ts';

@@ -1,4 +1,4 @@
-import type * as wire from '@circlet/api/objects.ts';
+import type * as wire from '@circlet/shared/api/objects.ts';
 import { toBase64 } from '../bytes.ts';
 import { TTL_SECONDS_MAX } from '../limits.ts';
 import type { TransportRequest } from '../transport/transport.ts';

@@ -1,4 +1,4 @@
-import type * as wire from '@circlet/api/objects.ts';
+import type * as wire from '@circlet/shared/api/objects.ts';
 import { fromBase64, toUtf8 } from '../bytes.ts';
 import { asCircletError, CircletError } from '../errors.ts';
 import { lacksRoom, responseError } from '../problems.ts';

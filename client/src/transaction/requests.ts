@@ -1,4 +1,4 @@
-import type * as wire from '@circlet/api/transactions.ts';
+import type * as wire from '@circlet/shared/api/transactions.ts';
 import { type Stored, storedOf } from '../atomic/atomic-key.ts';
 import type { AtomicParts } from '../atomic/handle.ts';
 import type { Increment } from '../atomic/lanes.ts';

@@ -1,5 +1,5 @@
 import { setTimeout as sleep } from 'node:timers/promises';
-import type { DevCluster, DevReplica, ReplicaState } from '@circlet/api/dev.ts';
+import type { DevCluster, DevReplica, ReplicaState } from '@circlet/shared/api/dev.ts';
 import type { CoordinatorPod } from '@circlet/coordinator/pod.ts';
 import { Refused } from '@circlet/coordinator/service/problems.ts';
 import type { EmbeddedReplica } from '../embedded-replica.ts';

@@ -1,4 +1,4 @@
-import { DEMO_BUCKET, DEMO_CART, DEMO_COUNTERS, type DevCopy } from '@circlet/api/dev.ts';
+import { DEMO_BUCKET, DEMO_CART, DEMO_COUNTERS, type DevCopy } from '@circlet/shared/api/dev.ts';
 import { partOf } from '@circlet/coordinator/service/representation.ts';
 import type { ClusterView } from '@circlet/coordinator/service/port.ts';
 import { covers, emptyHistory } from '@circlet/shared/causality/history.ts';

@@ -1,4 +1,4 @@
-import { DEV_HEADER } from '@circlet/api/dev.ts';
+import { DEV_HEADER } from '@circlet/shared/api/dev.ts';
 
 /**
  * Returns why a request may come from another page than the console, or undefined if it cannot. The routes

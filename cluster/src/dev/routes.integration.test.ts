@@ -3,7 +3,7 @@ import { type IncomingMessage, request } from 'node:http';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { setTimeout as realDelay } from 'node:timers/promises';
-import type { DevCluster } from '@circlet/api/dev.ts';
+import type { DevCluster } from '@circlet/shared/api/dev.ts';
 import { expect, it, onTestFinished, vi } from 'vitest';
 import { type EmbeddedCluster, type EmbeddedOptions, startEmbedded } from '../embedded.ts';
 import { TraceStore } from '../trace-viewer/trace-store.ts';

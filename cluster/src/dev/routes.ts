@@ -1,4 +1,4 @@
-import { REPLICA_STATES } from '@circlet/api/dev.ts';
+import { REPLICA_STATES } from '@circlet/shared/api/dev.ts';
 import type { App } from '@circlet/coordinator/http/mount.ts';
 import { TRACE_HEADER } from '@circlet/coordinator/http/parse/trace-id.ts';
 import { problemReply } from '@circlet/coordinator/http/problem-response.ts';

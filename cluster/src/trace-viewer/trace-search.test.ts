@@ -1,4 +1,4 @@
-import { CONSOLE_TRACE_PREFIX, type TraceSpan } from '@circlet/api/dev.ts';
+import { CONSOLE_TRACE_PREFIX, type TraceSpan } from '@circlet/shared/api/dev.ts';
 import { expect, it } from 'vitest';
 import { searchTraces, traceDetail } from './trace-search.ts';
 import { TraceStore } from './trace-store.ts';

@@ -4,7 +4,7 @@ import {
   type TraceList,
   type TraceSpan,
   type TraceSummary,
-} from '@circlet/api/dev.ts';
+} from '@circlet/shared/api/dev.ts';
 import { isRequest, type TraceStore } from './trace-store.ts';
 
 const LISTED_MAX = 100;

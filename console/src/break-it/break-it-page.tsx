@@ -1,4 +1,4 @@
-import { DEMO_BUCKET } from '@circlet/api/dev.ts';
+import { DEMO_BUCKET } from '@circlet/shared/api/dev.ts';
 import type { VNode } from 'preact';
 import { useEffect, useMemo } from 'preact/hooks';
 import { href, Link } from '../shell/router.tsx';

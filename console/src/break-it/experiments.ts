@@ -4,7 +4,7 @@ import {
   DEMO_COUNTERS,
   type DevCluster,
   type ReplicaState,
-} from '@circlet/api/dev.ts';
+} from '@circlet/shared/api/dev.ts';
 import type { Circlet, ReadResult } from '@circlet/client/index.ts';
 import { changeDev, readDev } from '../shell/dev-routes.ts';
 

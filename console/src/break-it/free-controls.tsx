@@ -1,4 +1,4 @@
-import { DEMO_COUNTERS, type DevCluster } from '@circlet/api/dev.ts';
+import { DEMO_COUNTERS, type DevCluster } from '@circlet/shared/api/dev.ts';
 import type { VNode } from 'preact';
 import { useEffect, useState } from 'preact/hooks';
 import { useAction } from '../ui/load.ts';

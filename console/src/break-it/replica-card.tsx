@@ -4,7 +4,7 @@ import {
   type DevCopy,
   type DevReplica,
   type ReplicaState,
-} from '@circlet/api/dev.ts';
+} from '@circlet/shared/api/dev.ts';
 import type { VNode } from 'preact';
 import { plural } from '../ui/format.ts';
 import { Badge, NodeName } from '../ui/parts.tsx';

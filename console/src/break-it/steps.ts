@@ -1,4 +1,4 @@
-import { DEMO_CART, DEMO_COUNTERS, type DevCluster } from '@circlet/api/dev.ts';
+import { DEMO_CART, DEMO_COUNTERS, type DevCluster } from '@circlet/shared/api/dev.ts';
 import { listOf, plural } from '../ui/format.ts';
 import type { Experiments } from './experiments.ts';
 

@@ -1,4 +1,4 @@
-import { JsonFault, scanJson } from '@circlet/api/json-text.ts';
+import { JsonFault, scanJson } from '@circlet/shared/api/json-text.ts';
 
 export { JsonFault };
 

@@ -1,6 +1,6 @@
-import { formatPercent } from '@circlet/api/availability.ts';
-import { type CombinedLoad, LABELS, notable, summaryOf } from '@circlet/api/busiest.ts';
-import type { BusyEntry } from '@circlet/api/traffic.ts';
+import { formatPercent } from '@circlet/shared/api/availability.ts';
+import { type CombinedLoad, LABELS, notable, summaryOf } from '@circlet/shared/api/busiest.ts';
+import type { BusyEntry } from '@circlet/shared/api/traffic.ts';
 import type { VNode } from 'preact';
 import { Name } from '../keys/names.tsx';
 import { formatCount } from '../ui/format.ts';

@@ -1,4 +1,4 @@
-import type { ChangeStatus } from '@circlet/api/changes.ts';
+import type { ChangeStatus } from '@circlet/shared/api/changes.ts';
 import type { VNode } from 'preact';
 import { formatBytes, plural, listOf } from '../ui/format.ts';
 import { Card, NodeName, Notice } from '../ui/parts.tsx';

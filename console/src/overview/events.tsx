@@ -1,4 +1,4 @@
-import type { EventList } from '@circlet/api/diagnostics.ts';
+import type { EventList } from '@circlet/shared/api/diagnostics.ts';
 import type { VNode } from 'preact';
 import { useState } from 'preact/hooks';
 import { useSession } from '../shell/session.ts';

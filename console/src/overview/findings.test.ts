@@ -1,4 +1,4 @@
-import type { ClusterSummary } from '@circlet/api/cluster.ts';
+import type { ClusterSummary } from '@circlet/shared/api/cluster.ts';
 import { expect, it } from 'vitest';
 import { verdictOf } from './findings.ts';
 

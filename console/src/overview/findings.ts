@@ -1,9 +1,9 @@
-import { adviceOn } from '@circlet/api/alarms.ts';
-import { causeOf, consequencesOf, formatPercent } from '@circlet/api/availability.ts';
-import type { ClusterSummary, NodeList } from '@circlet/api/cluster.ts';
-import { MISSING_STORE_ADVICE, type WithStore } from '@circlet/api/missing-stores.ts';
-import { SLOW_NODE_ADVICE, slownessOf } from '@circlet/api/slow-nodes.ts';
-import { unevenZones, zoneWithHalf } from '@circlet/api/zones.ts';
+import { adviceOn } from '@circlet/shared/api/alarms.ts';
+import { causeOf, consequencesOf, formatPercent } from '@circlet/shared/api/availability.ts';
+import type { ClusterSummary, NodeList } from '@circlet/shared/api/cluster.ts';
+import { MISSING_STORE_ADVICE, type WithStore } from '@circlet/shared/api/missing-stores.ts';
+import { SLOW_NODE_ADVICE, slownessOf } from '@circlet/shared/api/slow-nodes.ts';
+import { unevenZones, zoneWithHalf } from '@circlet/shared/api/zones.ts';
 import { formatDuration, formatTime, listOf, plural } from '../ui/format.ts';
 
 export type Node = WithStore<NodeList['nodes'][number]>;

@@ -1,6 +1,6 @@
-import type { NodeList } from '@circlet/api/cluster.ts';
-import type { EventList } from '@circlet/api/diagnostics.ts';
-import { withMissingStores } from '@circlet/api/missing-stores.ts';
+import type { NodeList } from '@circlet/shared/api/cluster.ts';
+import type { EventList } from '@circlet/shared/api/diagnostics.ts';
+import { withMissingStores } from '@circlet/shared/api/missing-stores.ts';
 import type { Session } from '../shell/session.ts';
 import type { Node } from './findings.ts';
 

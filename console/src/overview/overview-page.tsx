@@ -1,6 +1,6 @@
-import { formatPercent } from '@circlet/api/availability.ts';
-import type { ChangeStatus } from '@circlet/api/changes.ts';
-import type { ClusterSummary } from '@circlet/api/cluster.ts';
+import { formatPercent } from '@circlet/shared/api/availability.ts';
+import type { ChangeStatus } from '@circlet/shared/api/changes.ts';
+import type { ClusterSummary } from '@circlet/shared/api/cluster.ts';
 import { CircletError } from '@circlet/client/index.ts';
 import type { VNode } from 'preact';
 import { ESTIMATES, useUsage } from '../keys/usage.ts';

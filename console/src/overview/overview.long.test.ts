@@ -1,6 +1,6 @@
-import type { ChangePlan, ChangeStatus } from '@circlet/api/changes.ts';
-import type { ClusterSummary, NodeList } from '@circlet/api/cluster.ts';
-import type { EventList } from '@circlet/api/diagnostics.ts';
+import type { ChangePlan, ChangeStatus } from '@circlet/shared/api/changes.ts';
+import type { ClusterSummary, NodeList } from '@circlet/shared/api/cluster.ts';
+import type { EventList } from '@circlet/shared/api/diagnostics.ts';
 import { embeddedClusterForFile } from '@circlet/cluster/testing/fixtures.ts';
 import type { Page } from 'playwright-core';
 import { describe, expect, it } from 'vitest';

@@ -1,4 +1,4 @@
-import type { Traffic } from '@circlet/api/traffic.ts';
+import type { Traffic } from '@circlet/shared/api/traffic.ts';
 import { expect, it } from 'vitest';
 import { type Recent, TrafficHistory } from './traffic-history.ts';
 

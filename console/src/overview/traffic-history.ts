@@ -1,5 +1,5 @@
-import { combined, type CombinedLoad } from '@circlet/api/busiest.ts';
-import type { Traffic } from '@circlet/api/traffic.ts';
+import { combined, type CombinedLoad } from '@circlet/shared/api/busiest.ts';
+import type { Traffic } from '@circlet/shared/api/traffic.ts';
 
 const KINDS = ['reads', 'writes', 'bulk', 'failed'] as const;
 export type Kind = (typeof KINDS)[number];

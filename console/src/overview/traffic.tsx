@@ -1,4 +1,4 @@
-import type { Traffic } from '@circlet/api/traffic.ts';
+import type { Traffic } from '@circlet/shared/api/traffic.ts';
 import type { VNode } from 'preact';
 import { type Session, useSession } from '../shell/session.ts';
 import { Chart, type Series } from '../ui/chart.tsx';

@@ -1,4 +1,4 @@
-import type { ChangeStatus } from '@circlet/api/changes.ts';
+import type { ChangeStatus } from '@circlet/shared/api/changes.ts';
 import type { NodeInfo } from '@circlet/client/index.ts';
 
 /** For each vnode, its owners in slot order. */

@@ -1,5 +1,5 @@
 import { embeddedClusterForFile } from '@circlet/cluster/testing/fixtures.ts';
-import type { ChangePlan } from '@circlet/api/changes.ts';
+import type { ChangePlan } from '@circlet/shared/api/changes.ts';
 import { connect } from '@circlet/client/index.ts';
 import { planPlacement } from '@circlet/shared/placement/planner.ts';
 import type { Page } from 'playwright-core';

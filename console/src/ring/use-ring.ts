@@ -1,5 +1,5 @@
-import type { ChangeStatus } from '@circlet/api/changes.ts';
-import type { RingLayout } from '@circlet/api/cluster.ts';
+import type { ChangeStatus } from '@circlet/shared/api/changes.ts';
+import type { RingLayout } from '@circlet/shared/api/cluster.ts';
 import { useRef } from 'preact/hooks';
 import { useSession } from '../shell/session.ts';
 import { type Load, useLoad } from '../ui/load.ts';

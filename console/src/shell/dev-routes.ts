@@ -1,4 +1,4 @@
-import { DEV_HEADER } from '@circlet/api/dev.ts';
+import { DEV_HEADER } from '@circlet/shared/api/dev.ts';
 import type { Circlet } from '@circlet/client/index.ts';
 
 const headers = { [DEV_HEADER]: '1' };

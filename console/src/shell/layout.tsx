@@ -1,4 +1,4 @@
-import type { ConsoleSettings } from '@circlet/api/console.ts';
+import type { ConsoleSettings } from '@circlet/shared/api/console.ts';
 import type { ComponentType, VNode } from 'preact';
 import { useEffect, useErrorBoundary, useRef } from 'preact/hooks';
 import { PageHeader } from '../ui/parts.tsx';

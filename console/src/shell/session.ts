@@ -1,6 +1,6 @@
-import type { CallerAccess } from '@circlet/api/access.ts';
-import type { ConsoleSettings } from '@circlet/api/console.ts';
-import { CONSOLE_TRACE_PREFIX } from '@circlet/api/dev.ts';
+import type { CallerAccess } from '@circlet/shared/api/access.ts';
+import type { ConsoleSettings } from '@circlet/shared/api/console.ts';
+import { CONSOLE_TRACE_PREFIX } from '@circlet/shared/api/dev.ts';
 import { type Circlet, connect } from '@circlet/client/index.ts';
 import { createContext } from 'preact';
 import { useContext } from 'preact/hooks';

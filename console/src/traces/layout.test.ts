@@ -1,4 +1,4 @@
-import type { TraceSpan } from '@circlet/api/dev.ts';
+import type { TraceSpan } from '@circlet/shared/api/dev.ts';
 import { expect, it } from 'vitest';
 import { rowsOf, ticksOf, traceIdIn } from './layout.ts';
 

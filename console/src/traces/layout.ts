@@ -1,4 +1,4 @@
-import type { TraceSpan } from '@circlet/api/dev.ts';
+import type { TraceSpan } from '@circlet/shared/api/dev.ts';
 
 export interface Row {
   readonly span: TraceSpan;

@@ -1,4 +1,4 @@
-import type { TraceSummary } from '@circlet/api/dev.ts';
+import type { TraceSummary } from '@circlet/shared/api/dev.ts';
 import type { VNode } from 'preact';
 import { Name } from '../keys/names.tsx';
 import { href, Link } from '../shell/router.tsx';

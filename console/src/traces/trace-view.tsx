@@ -1,4 +1,4 @@
-import type { TraceDetail } from '@circlet/api/dev.ts';
+import type { TraceDetail } from '@circlet/shared/api/dev.ts';
 import type { VNode } from 'preact';
 import { Name } from '../keys/names.tsx';
 import { readDev } from '../shell/dev-routes.ts';

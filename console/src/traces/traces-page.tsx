@@ -1,4 +1,4 @@
-import type { TraceList } from '@circlet/api/dev.ts';
+import type { TraceList } from '@circlet/shared/api/dev.ts';
 import type { VNode } from 'preact';
 import { useState } from 'preact/hooks';
 import { readDev } from '../shell/dev-routes.ts';

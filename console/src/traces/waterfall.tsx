@@ -1,4 +1,4 @@
-import type { TraceSpan } from '@circlet/api/dev.ts';
+import type { TraceSpan } from '@circlet/shared/api/dev.ts';
 import type { VNode } from 'preact';
 import { formatDuration } from '../ui/format.ts';
 import { nodeColor } from '../ui/node-color.ts';

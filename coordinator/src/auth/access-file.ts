@@ -1,4 +1,4 @@
-import { type Access, type AccessEntry, AccessError, parseAccess } from '@circlet/api/access-file.ts';
+import { type Access, type AccessEntry, AccessError, parseAccess } from '@circlet/shared/api/access-file.ts';
 import { ignoredLogEvent } from '@circlet/shared/config/ignored-settings.ts';
 import type { LogEvent } from '@circlet/shared/host/machine.ts';
 import { watchFiles } from '../node/watch-files.ts';

@@ -1,4 +1,4 @@
-import { type Grant, JWT_NAME_PREFIX, type Right, RIGHTS } from '@circlet/api/rights.ts';
+import { type Grant, JWT_NAME_PREFIX, type Right, RIGHTS } from '@circlet/shared/api/rights.ts';
 import { Refused } from '../service/problems.ts';
 
 export { type Grant, JWT_NAME_PREFIX, type Right, RIGHTS };

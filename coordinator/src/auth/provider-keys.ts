@@ -1,4 +1,4 @@
-import { parseJsonText } from '@circlet/api/json-text.ts';
+import { parseJsonText } from '@circlet/shared/api/json-text.ts';
 import type { LogEvent } from '@circlet/shared/host/machine.ts';
 import { createLocalJWKSet, type JSONWebKeySet, type JWTVerifyGetKey } from 'jose';
 import { readFile, sleep } from '../node/builtins.ts';

@@ -1,5 +1,5 @@
 import type { CredentialExpiry } from '@circlet/shared/io/certificate-expiry.ts';
-import { ATOMIC_PREFIX, LOCKS_PREFIX } from '@circlet/api/codes.ts';
+import { ATOMIC_PREFIX, LOCKS_PREFIX } from '@circlet/shared/api/codes.ts';
 import { assert } from '@circlet/shared/assert.ts';
 import type { Tracer } from '@circlet/otel/traces/tracing.ts';
 import { latin1 } from '@circlet/shared/codec/bytes.ts';

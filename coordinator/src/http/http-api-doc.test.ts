@@ -1,5 +1,5 @@
 import { readFileSync } from 'node:fs';
-import { type ProblemCode, PROBLEMS } from '@circlet/api/codes.ts';
+import { type ProblemCode, PROBLEMS } from '@circlet/shared/api/codes.ts';
 import { describe, expect, it } from 'vitest';
 import { HEADERS } from './openapi/openapi-operations.ts';
 import { statusOf } from '../service/problems.ts';

@@ -1,4 +1,4 @@
-import { ATOMIC_PREFIX } from '@circlet/api/codes.ts';
+import { ATOMIC_PREFIX } from '@circlet/shared/api/codes.ts';
 import { newTraceId } from '@circlet/otel/traces/span.ts';
 import { must } from '@circlet/shared/assert.ts';
 import { Hono } from 'hono';

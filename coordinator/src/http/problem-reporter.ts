@@ -1,4 +1,4 @@
-import type { ProblemBody } from '@circlet/api/problems.ts';
+import type { ProblemBody } from '@circlet/shared/api/problems.ts';
 import type { LogEvent } from '@circlet/shared/host/machine.ts';
 import type { HttpRequest } from './request.ts';
 import { withCause } from '../service/outage.ts';

@@ -1,5 +1,5 @@
-import { PROBLEMS } from '@circlet/api/codes.ts';
-import type { ProblemBody } from '@circlet/api/problems.ts';
+import { PROBLEMS } from '@circlet/shared/api/codes.ts';
+import type { ProblemBody } from '@circlet/shared/api/problems.ts';
 import { explanationOf } from './kv/explanation.ts';
 import type { HeaderFields, Reply } from './reply.ts';
 import { type Problem, statusOf } from '../service/problems.ts';

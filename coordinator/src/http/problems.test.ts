@@ -1,6 +1,6 @@
 import { describe, expect, it, vi } from 'vitest';
-import { patchSchema } from '@circlet/api/atomic.ts';
-import { operationSchema } from '@circlet/api/objects.ts';
+import { patchSchema } from '@circlet/shared/api/atomic.ts';
+import { operationSchema } from '@circlet/shared/api/objects.ts';
 import { AdminTest } from '../../testing/admin-app.ts';
 import { problemOfResponse, testApp } from '../../testing/app.ts';
 import { Refused } from '../service/problems.ts';

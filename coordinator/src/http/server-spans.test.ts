@@ -1,4 +1,4 @@
-import { trafficSchema } from '@circlet/api/traffic.ts';
+import { trafficSchema } from '@circlet/shared/api/traffic.ts';
 import { Sampler } from '@circlet/otel/traces/sampler.ts';
 import type { Span } from '@circlet/otel/traces/span.ts';
 import { afterEach, beforeEach, expect, it, vi } from 'vitest';

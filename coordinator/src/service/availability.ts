@@ -1,4 +1,4 @@
-import type { Obstacle, Unavailable } from '@circlet/api/cluster.ts';
+import type { Obstacle, Unavailable } from '@circlet/shared/api/cluster.ts';
 import type { MetricSample } from '@circlet/otel/metrics/instruments.ts';
 import type { PreferenceList } from '@circlet/shared/ring/preference-list.ts';
 import type { Ring } from '@circlet/shared/ring/topology.ts';

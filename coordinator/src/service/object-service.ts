@@ -1,4 +1,4 @@
-import { LAST_WRITE_WINS } from '@circlet/api/codes.ts';
+import { LAST_WRITE_WINS } from '@circlet/shared/api/codes.ts';
 import { must } from '@circlet/shared/assert.ts';
 import type { Context, Marker } from '@circlet/shared/causality/context.ts';
 import { secondsLeft } from '@circlet/shared/causality/expiry.ts';

@@ -1,4 +1,4 @@
-import { clusterSchema, nodesSchema } from '@circlet/api/cluster.ts';
+import { clusterSchema, nodesSchema } from '@circlet/shared/api/cluster.ts';
 import { Ring } from '@circlet/shared/ring/topology.ts';
 import { expect, it } from 'vitest';
 import { problemOfResponse, testApp } from '../../testing/app.ts';

@@ -1,4 +1,4 @@
-import type { OUTAGE_REASONS } from '@circlet/api/codes.ts';
+import type { OUTAGE_REASONS } from '@circlet/shared/api/codes.ts';
 import { majorityOf, tooFewMembers } from '@circlet/shared/ring/too-few-members.ts';
 import type { ClusterView } from './port.ts';
 import type { Problem } from './problems.ts';

@@ -1,4 +1,4 @@
-import { type ProblemCode, PROBLEMS } from '@circlet/api/codes.ts';
+import { type ProblemCode, PROBLEMS } from '@circlet/shared/api/codes.ts';
 import { unreachable } from '@circlet/shared/assert.ts';
 import type { HolderView } from '../core/locks/contract.ts';
 import type { OperationReport } from '../core/rpc/report.ts';

@@ -1,4 +1,4 @@
-import type { Traffic } from '@circlet/api/traffic.ts';
+import type { Traffic } from '@circlet/shared/api/traffic.ts';
 import { DURATIONS, Histogram } from '@circlet/shared/histogram.ts';
 import { type OperationName, outcomeOfStatus } from './request-metrics.ts';
 

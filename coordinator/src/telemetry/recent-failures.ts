@@ -1,4 +1,4 @@
-import type { Traffic } from '@circlet/api/traffic.ts';
+import type { Traffic } from '@circlet/shared/api/traffic.ts';
 import type { Tracer } from '@circlet/otel/traces/tracing.ts';
 
 const MINUTE_MS = 60_000;

@@ -1,5 +1,5 @@
-import { BUSY_LOAD, withoutCookie } from '@circlet/api/busiest.ts';
-import type { BusyEntry, Load } from '@circlet/api/traffic.ts';
+import { BUSY_LOAD, withoutCookie } from '@circlet/shared/api/busiest.ts';
+import type { BusyEntry, Load } from '@circlet/shared/api/traffic.ts';
 import { latin1 } from '@circlet/shared/codec/bytes.ts';
 import type { SipKey } from '@circlet/shared/hash/siphash.ts';
 import { Prng } from '@circlet/shared/prng.ts';

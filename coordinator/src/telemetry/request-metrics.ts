@@ -1,4 +1,4 @@
-import type { Traffic } from '@circlet/api/traffic.ts';
+import type { Traffic } from '@circlet/shared/api/traffic.ts';
 import type { MetricSample } from '@circlet/otel/metrics/instruments.ts';
 import { AMOUNTS, DURATIONS, Histogram } from '@circlet/shared/histogram.ts';
 import type { WaitCause } from '../core/admission/waited.ts';

@@ -1,4 +1,4 @@
-import type { ChangePlan, ChangeRequest, ChangeStatus } from '@circlet/api/changes.ts';
+import type { ChangePlan, ChangeRequest, ChangeStatus } from '@circlet/shared/api/changes.ts';
 import type {
   ReleaseResponse,
   TopologyChangeResponse,

@@ -1,7 +1,7 @@
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { setTimeout } from 'node:timers/promises';
-import { ringSchema } from '@circlet/api/cluster.ts';
+import { ringSchema } from '@circlet/shared/api/cluster.ts';
 import { type LocalCluster, startLocalCluster } from '@circlet/cluster/testing/local-cluster.ts';
 import { until, untilSucceeds } from '@circlet/cluster/testing/until.ts';
 import { ContextTokens } from '@circlet/coordinator/service/context-token.ts';

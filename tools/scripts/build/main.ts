@@ -24,7 +24,7 @@ const PROGRAMS = [
 ];
 const MODULES = {
   client: 'client/src/index.ts',
-  reconcile: 'reconcile/src/contract.ts',
+  reconcile: 'coordinator/src/reconcile/contract.ts',
   testing: 'cluster/src/testing.ts',
 };
 

@@ -1,7 +1,7 @@
 import { mkdtempSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { LAST_WRITE_WINS } from '@circlet/api/codes.ts';
+import { LAST_WRITE_WINS } from '@circlet/shared/api/codes.ts';
 import type { KeyPage, Sibling as ClientSibling } from '@circlet/client/index.ts';
 import { isListed } from '@circlet/client/names.ts';
 import { decodeBody } from '@circlet/coordinator/core/request/body.ts';

@@ -1,4 +1,4 @@
-import type { ClusterBackup } from '@circlet/api/backups.ts';
+import type { ClusterBackup } from '@circlet/shared/api/backups.ts';
 import { fileErrorText } from '@circlet/shared/io/file-errors.ts';
 import { degradedGuarantee } from '@circlet/shared/protocol/operator-node/backup.ts';
 import {

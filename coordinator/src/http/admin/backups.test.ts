@@ -1,4 +1,4 @@
-import { backupsSchema, clusterBackupsSchema } from '@circlet/api/backups.ts';
+import { backupsSchema, clusterBackupsSchema } from '@circlet/shared/api/backups.ts';
 import { beginChange } from '@circlet/shared/placement/change.ts';
 import type { Topology } from '@circlet/shared/ring/topology.ts';
 import { describe, expect, it } from 'vitest';

@@ -1,4 +1,4 @@
-import type { Backup, BackupList, ClusterBackupList } from '@circlet/api/backups.ts';
+import type { Backup, BackupList, ClusterBackupList } from '@circlet/shared/api/backups.ts';
 import type { Ring } from '@circlet/shared/ring/topology.ts';
 import type { HttpRequest } from '../request.ts';
 import { ringOf } from '../cluster/cluster.ts';

@@ -1,5 +1,5 @@
 import { connect } from 'node:net';
-import { moveSchema, planSchema, progressSchema } from '@circlet/api/changes.ts';
+import { moveSchema, planSchema, progressSchema } from '@circlet/shared/api/changes.ts';
 import { latin1 } from '@circlet/shared/codec/bytes.ts';
 import { beginChange, finishChange, switchReads, transfersOf } from '@circlet/shared/placement/change.ts';
 import type { Topology } from '@circlet/shared/ring/topology.ts';

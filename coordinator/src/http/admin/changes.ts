@@ -1,6 +1,6 @@
-import { missingMajority } from '@circlet/api/change-advice.ts';
-import { unevenZones, zoneWithHalf } from '@circlet/api/zones.ts';
-import { changeSchema, type ChangePlan, type ChangeProgress } from '@circlet/api/changes.ts';
+import { missingMajority } from '@circlet/shared/api/change-advice.ts';
+import { unevenZones, zoneWithHalf } from '@circlet/shared/api/zones.ts';
+import { changeSchema, type ChangePlan, type ChangeProgress } from '@circlet/shared/api/changes.ts';
 import { assert, unreachable } from '@circlet/shared/assert.ts';
 import { latin1 } from '@circlet/shared/codec/bytes.ts';
 import {

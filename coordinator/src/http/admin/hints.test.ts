@@ -1,4 +1,4 @@
-import { hintsSchema, discardSchema } from '@circlet/api/hints.ts';
+import { hintsSchema, discardSchema } from '@circlet/shared/api/hints.ts';
 import { beforeEach, describe, expect, it } from 'vitest';
 import type { HintDiscardResponse } from '../../core/admin/operator-requests.ts';
 import { hintsFor } from '../../../testing/node-report.ts';

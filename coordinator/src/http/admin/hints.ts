@@ -1,4 +1,4 @@
-import { type HintList, type HintDiscardStatus, pairSchema } from '@circlet/api/hints.ts';
+import { type HintList, type HintDiscardStatus, pairSchema } from '@circlet/shared/api/hints.ts';
 import { unreachable } from '@circlet/shared/assert.ts';
 import type { Ring } from '@circlet/shared/ring/topology.ts';
 import type {

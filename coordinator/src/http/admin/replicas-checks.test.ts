@@ -1,4 +1,4 @@
-import { moveSchema, planSchema } from '@circlet/api/changes.ts';
+import { moveSchema, planSchema } from '@circlet/shared/api/changes.ts';
 import { beginChange } from '@circlet/shared/placement/change.ts';
 import type { Topology } from '@circlet/shared/ring/topology.ts';
 import { expect, it } from 'vitest';

@@ -1,4 +1,4 @@
-import type { DiskStats } from '@circlet/api/changes.ts';
+import type { DiskStats } from '@circlet/shared/api/changes.ts';
 import { transfersOf } from '@circlet/shared/placement/change.ts';
 import { majorityOf } from '@circlet/shared/ring/too-few-members.ts';
 import { isRemoved, type Member, type Topology } from '@circlet/shared/ring/topology.ts';

@@ -1,5 +1,5 @@
-import type { AtomicObject } from '@circlet/api/atomic.ts';
-import { ATOMIC_PREFIX } from '@circlet/api/codes.ts';
+import type { AtomicObject } from '@circlet/shared/api/atomic.ts';
+import { ATOMIC_PREFIX } from '@circlet/shared/api/codes.ts';
 import type { AtomicPart, AtomicService } from '../../service/atomic-service.ts';
 import type { KeySpace } from '../kv/key-space.ts';
 import { base64 } from '../kv/sibling-json.ts';

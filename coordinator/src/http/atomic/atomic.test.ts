@@ -1,6 +1,6 @@
-import { atomicKeysSchema } from '@circlet/api/atomic.ts';
-import { locationSchema } from '@circlet/api/cluster.ts';
-import { problemSchema } from '@circlet/api/problems.ts';
+import { atomicKeysSchema } from '@circlet/shared/api/atomic.ts';
+import { locationSchema } from '@circlet/shared/api/cluster.ts';
+import { problemSchema } from '@circlet/shared/api/problems.ts';
 import { atomicKey } from '@circlet/shared/atomic/key.ts';
 import { positionHex, positionOf } from '@circlet/shared/ring/position.ts';
 import { describe, expect, it } from 'vitest';

@@ -1,4 +1,4 @@
-import type { PatchResult } from '@circlet/api/atomic.ts';
+import type { PatchResult } from '@circlet/shared/api/atomic.ts';
 import {
   ATOMIC_PREFIX,
   FINAL_HEADER,
@@ -6,7 +6,7 @@ import {
   REPLAYED_HEADER,
   REVISION_HEADER,
   TOUCH_ATOMIC_PREFIX,
-} from '@circlet/api/codes.ts';
+} from '@circlet/shared/api/codes.ts';
 import { RECEIPT_MS } from '@circlet/shared/atomic/receipts.ts';
 import type { FullKey } from '@circlet/shared/ring/key.ts';
 import { encodeBodyHead } from '../../core/request/body.ts';

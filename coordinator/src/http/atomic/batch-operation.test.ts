@@ -1,4 +1,4 @@
-import { batchAnswerSchema } from '@circlet/api/objects.ts';
+import { batchAnswerSchema } from '@circlet/shared/api/objects.ts';
 import { expect, it } from 'vitest';
 import { type TestApp, testApp } from '../../../testing/app.ts';
 import { Principal, type Right } from '../../auth/principal.ts';

@@ -1,4 +1,4 @@
-import type { BatchOperation, BatchResult } from '@circlet/api/objects.ts';
+import type { BatchOperation, BatchResult } from '@circlet/shared/api/objects.ts';
 import type { Principal } from '../../auth/principal.ts';
 import type { AtomicCondition } from '../../core/atomic/contract.ts';
 import {

@@ -1,4 +1,4 @@
-import { type Patch, patchSchema } from '@circlet/api/atomic.ts';
+import { type Patch, patchSchema } from '@circlet/shared/api/atomic.ts';
 import {
   encodePatch,
   PATCH_BYTES_MAX,

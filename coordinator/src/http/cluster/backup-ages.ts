@@ -1,4 +1,4 @@
-import type { ClusterSummary } from '@circlet/api/cluster.ts';
+import type { ClusterSummary } from '@circlet/shared/api/cluster.ts';
 import type { LastBackups } from '@circlet/shared/protocol/operator-node/backup.ts';
 import { isoTimeOf } from '../parse/http-date.ts';
 

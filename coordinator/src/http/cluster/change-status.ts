@@ -1,5 +1,5 @@
-import { adviceOnMembers } from '@circlet/api/change-advice.ts';
-import type { ChangeStatus } from '@circlet/api/changes.ts';
+import { adviceOnMembers } from '@circlet/shared/api/change-advice.ts';
+import type { ChangeStatus } from '@circlet/shared/api/changes.ts';
 import {
   isRemoved,
   NO_NODE,

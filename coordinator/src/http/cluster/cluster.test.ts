@@ -1,4 +1,4 @@
-import { clusterSchema, locationSchema, nodesSchema, ringSchema } from '@circlet/api/cluster.ts';
+import { clusterSchema, locationSchema, nodesSchema, ringSchema } from '@circlet/shared/api/cluster.ts';
 import { switchReads } from '@circlet/shared/placement/change.ts';
 import { positionHex, positionOf, vnodeOf } from '@circlet/shared/ring/position.ts';
 import { NO_NODE, Ring, type Topology } from '@circlet/shared/ring/topology.ts';

@@ -1,4 +1,4 @@
-import type { ClusterSummary, KeyLocation, NodeList, RingLayout } from '@circlet/api/cluster.ts';
+import type { ClusterSummary, KeyLocation, NodeList, RingLayout } from '@circlet/shared/api/cluster.ts';
 import type { CredentialExpiry } from '@circlet/shared/io/certificate-expiry.ts';
 import { lastingAlarms } from '@circlet/shared/diagnostics/alarms.ts';
 import type { EventLog } from '@circlet/shared/diagnostics/event-log.ts';

@@ -1,4 +1,4 @@
-import type { EventList, ProcessList } from '@circlet/api/diagnostics.ts';
+import type { EventList, ProcessList } from '@circlet/shared/api/diagnostics.ts';
 import { ALARM_LASTS } from '@circlet/shared/diagnostics/alarms.ts';
 import type { NoResponse } from '../../core/admin/operator-requests.ts';
 import type { DiagnosticsPort } from '../../service/port.ts';

@@ -1,4 +1,4 @@
-import type { ClusterSummary } from '@circlet/api/cluster.ts';
+import type { ClusterSummary } from '@circlet/shared/api/cluster.ts';
 import type { CredentialExpiry } from '@circlet/shared/io/certificate-expiry.ts';
 
 /** The alert CircletCredentialExpires uses the same periods. */

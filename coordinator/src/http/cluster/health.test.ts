@@ -1,4 +1,4 @@
-import { healthSchema } from '@circlet/api/health.ts';
+import { healthSchema } from '@circlet/shared/api/health.ts';
 import { describe, expect, it } from 'vitest';
 import { type TestApp, testApp } from '../../../testing/app.ts';
 import { NODES, nodeReport } from '../../../testing/memory-port.ts';

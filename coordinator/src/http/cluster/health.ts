@@ -1,4 +1,4 @@
-import type { HealthBody } from '@circlet/api/health.ts';
+import type { HealthBody } from '@circlet/shared/api/health.ts';
 import { type Health as PodHealth, type HealthReport, isHealthy, OK } from '@circlet/otel/health-server.ts';
 import type { ClusterView } from '../../service/port.ts';
 import { uncachedReply, type Reply } from '../reply.ts';

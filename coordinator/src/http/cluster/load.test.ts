@@ -1,5 +1,5 @@
 import { hash } from 'node:crypto';
-import { trafficSchema } from '@circlet/api/traffic.ts';
+import { trafficSchema } from '@circlet/shared/api/traffic.ts';
 import { Sampler } from '@circlet/otel/traces/sampler.ts';
 import { expect, it, vi } from 'vitest';
 import { testApp } from '../../../testing/app.ts';

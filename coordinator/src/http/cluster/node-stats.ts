@@ -1,4 +1,4 @@
-import type { Liveness, NodeList } from '@circlet/api/cluster.ts';
+import type { Liveness, NodeList } from '@circlet/shared/api/cluster.ts';
 import type { HeartbeatAck } from '@circlet/shared/protocol/coordinator-node/heartbeat.ts';
 import { JOB_DONE } from '@circlet/shared/protocol/operator-node/jobs.ts';
 import type { MajorityLoss } from '@circlet/shared/protocol/node-node/majority-loss.ts';

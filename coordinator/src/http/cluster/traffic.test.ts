@@ -1,4 +1,4 @@
-import { trafficSchema } from '@circlet/api/traffic.ts';
+import { trafficSchema } from '@circlet/shared/api/traffic.ts';
 import { expect, it } from 'vitest';
 import { EPOCH_MS, testApp } from '../../../testing/app.ts';
 import { RequestMetrics } from '../../telemetry/request-metrics.ts';

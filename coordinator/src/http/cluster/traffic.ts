@@ -1,4 +1,4 @@
-import type { Traffic } from '@circlet/api/traffic.ts';
+import type { Traffic } from '@circlet/shared/api/traffic.ts';
 import { DURATIONS } from '@circlet/shared/histogram.ts';
 import type { RecentFailures } from '../../telemetry/recent-failures.ts';
 import type { LatencyHistory } from '../../telemetry/latency-history.ts';

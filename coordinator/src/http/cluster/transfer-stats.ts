@@ -1,4 +1,4 @@
-import type { DiskStats, TransferStats } from '@circlet/api/changes.ts';
+import type { DiskStats, TransferStats } from '@circlet/shared/api/changes.ts';
 import { finishChange, switchReads, transfersOf } from '@circlet/shared/placement/change.ts';
 import { isRemoved, NO_NODE, type Topology } from '@circlet/shared/ring/topology.ts';
 

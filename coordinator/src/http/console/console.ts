@@ -1,4 +1,4 @@
-import type { ConsoleSettings } from '@circlet/api/console.ts';
+import type { ConsoleSettings } from '@circlet/shared/api/console.ts';
 import { newTraceId } from '@circlet/otel/traces/span.ts';
 import type { LogEvent } from '@circlet/shared/host/machine.ts';
 import type { App } from '../mount.ts';

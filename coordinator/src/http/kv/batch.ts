@@ -1,11 +1,11 @@
-import { LAST_WRITE_WINS } from '@circlet/api/codes.ts';
+import { LAST_WRITE_WINS } from '@circlet/shared/api/codes.ts';
 import {
   envelopeSchema,
   type BatchOperation,
   operationSchema,
   type BatchResult,
-} from '@circlet/api/objects.ts';
-import type { ProblemBody } from '@circlet/api/problems.ts';
+} from '@circlet/shared/api/objects.ts';
+import type { ProblemBody } from '@circlet/shared/api/problems.ts';
 import { latin1 } from '@circlet/shared/codec/bytes.ts';
 import { TIMEOUT_MS_MIN } from '@circlet/shared/protocol/limits.ts';
 import type { FullKey } from '@circlet/shared/ring/key.ts';

@@ -4,8 +4,8 @@ import {
   type BucketList,
   propertiesSchema,
   propertyChangesSchema,
-} from '@circlet/api/buckets.ts';
-import { LAST_WRITE_WINS, SIBLINGS } from '@circlet/api/codes.ts';
+} from '@circlet/shared/api/buckets.ts';
+import { LAST_WRITE_WINS, SIBLINGS } from '@circlet/shared/api/codes.ts';
 import { TTL_SECONDS_MAX } from '@circlet/shared/protocol/limits.ts';
 import type * as z from 'zod';
 import { RIGHTS } from '../../auth/principal.ts';

@@ -1,4 +1,4 @@
-import { batchAnswerSchema, keysSchema, siblingsSchema } from '@circlet/api/objects.ts';
+import { batchAnswerSchema, keysSchema, siblingsSchema } from '@circlet/shared/api/objects.ts';
 import { describe, expect, it } from 'vitest';
 import type { Reconcile } from '../../service/buckets/reconcile.ts';
 import { testApp } from '../../../testing/app.ts';

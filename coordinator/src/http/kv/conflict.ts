@@ -1,4 +1,4 @@
-import type { Conflict } from '@circlet/api/objects.ts';
+import type { Conflict } from '@circlet/shared/api/objects.ts';
 import type { Unmerged } from '../../service/buckets/reconcile.ts';
 
 /**

@@ -1,4 +1,4 @@
-import type { ExplainedCall, ExplainedOperation, Explanation } from '@circlet/api/explanation.ts';
+import type { ExplainedCall, ExplainedOperation, Explanation } from '@circlet/shared/api/explanation.ts';
 import type { FullKey } from '@circlet/shared/ring/key.ts';
 import type { ReportedNode, OperationReport, ReplicaCall } from '../../core/rpc/report.ts';
 import type { Problem } from '../../service/problems.ts';

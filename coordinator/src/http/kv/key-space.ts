@@ -1,4 +1,4 @@
-import type { BatchResult } from '@circlet/api/objects.ts';
+import type { BatchResult } from '@circlet/shared/api/objects.ts';
 import type { FullKey } from '@circlet/shared/ring/key.ts';
 import type { Quorum } from '../../core/client.ts';
 import type { Buckets } from '../../service/buckets/buckets.ts';

@@ -1,4 +1,4 @@
-import type { BatchResult, Sibling } from '@circlet/api/objects.ts';
+import type { BatchResult, Sibling } from '@circlet/shared/api/objects.ts';
 import { isQueueKey, LOCK_QUEUE_PREFIX } from '@circlet/shared/atomic/lock-format.ts';
 import { ListOrder, type ListRange } from '@circlet/shared/protocol/coordinator-node/list-order.ts';
 import { SMALL_BYTES_MAX, TIMEOUT_MS_MIN, VALUE_BYTES_MAX } from '@circlet/shared/protocol/limits.ts';

@@ -1,5 +1,5 @@
-import { LAST_WRITE_WINS } from '@circlet/api/codes.ts';
-import type { Siblings } from '@circlet/api/objects.ts';
+import { LAST_WRITE_WINS } from '@circlet/shared/api/codes.ts';
+import type { Siblings } from '@circlet/shared/api/objects.ts';
 import type { Context } from '@circlet/shared/causality/context.ts';
 import type { FullKey } from '@circlet/shared/ring/key.ts';
 import type { Right } from '../../auth/principal.ts';

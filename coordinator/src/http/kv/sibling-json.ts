@@ -1,4 +1,4 @@
-import type { BatchResult, Sibling } from '@circlet/api/objects.ts';
+import type { BatchResult, Sibling } from '@circlet/shared/api/objects.ts';
 import { isoDate } from '../parse/http-date.ts';
 import type { Part } from '../../service/part.ts';
 import type { Representation } from '../../service/representation.ts';

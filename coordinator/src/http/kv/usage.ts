@@ -1,4 +1,4 @@
-import type { Usage } from '@circlet/api/buckets.ts';
+import type { Usage } from '@circlet/shared/api/buckets.ts';
 import type { UsageReader } from '../../service/buckets/usage.ts';
 import { usageBucket } from '../parse/quorum-params.ts';
 import { type Reply, uncachedReply } from '../reply.ts';

@@ -3,7 +3,7 @@ import type { Principal } from '../../auth/principal.ts';
 import type { BucketRules } from '../../service/buckets/buckets.ts';
 import type { ObjectResult } from '../../service/objects/contract.ts';
 import { bucketOf } from '../parse/key-path.ts';
-import { REQUEST_HEADERS } from '@circlet/api/headers.ts';
+import { REQUEST_HEADERS } from '@circlet/shared/api/headers.ts';
 import type { Body } from '../../core/request/body.ts';
 import { isFormEncoded } from '../parse/query.ts';
 import type { HandlerResult } from '../problem-response.ts';

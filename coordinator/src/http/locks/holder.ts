@@ -1,5 +1,5 @@
-import { LOCKS_PREFIX } from '@circlet/api/codes.ts';
-import type { LockHolderBody } from '@circlet/api/locks.ts';
+import { LOCKS_PREFIX } from '@circlet/shared/api/codes.ts';
+import type { LockHolderBody } from '@circlet/shared/api/locks.ts';
 import { TIMEOUT_MS_DEFAULT } from '@circlet/shared/protocol/limits.ts';
 import { etagOfTag } from '../../core/atomic/etag.ts';
 import { holderOf, phaseOf } from '../../core/locks/ownership.ts';

@@ -1,5 +1,5 @@
-import { LOCKS_PREFIX } from '@circlet/api/codes.ts';
-import type { LockBody } from '@circlet/api/locks.ts';
+import { LOCKS_PREFIX } from '@circlet/shared/api/codes.ts';
+import type { LockBody } from '@circlet/shared/api/locks.ts';
 import {
   contenderId,
   HANDOVER_SECONDS,

@@ -1,24 +1,24 @@
-import { accessSchema } from '@circlet/api/access.ts';
+import { accessSchema } from '@circlet/shared/api/access.ts';
 import {
   atomicKeysSchema,
   atomicObjectSchema,
   patchOperationSchema,
   patchResultSchema,
   patchSchema,
-} from '@circlet/api/atomic.ts';
+} from '@circlet/shared/api/atomic.ts';
 import {
   bucketSchema,
   bucketsSchema,
   propertiesSchema,
   propertyChangesSchema,
   usageSchema,
-} from '@circlet/api/buckets.ts';
-import { moveSchema } from '@circlet/api/changes.ts';
-import { clusterSchema, locationSchema, nodesSchema, ringSchema } from '@circlet/api/cluster.ts';
-import type { ProblemCode } from '@circlet/api/codes.ts';
-import { explanationSchema } from '@circlet/api/explanation.ts';
-import { healthSchema } from '@circlet/api/health.ts';
-import { lockHolderSchema, lockSchema } from '@circlet/api/locks.ts';
+} from '@circlet/shared/api/buckets.ts';
+import { moveSchema } from '@circlet/shared/api/changes.ts';
+import { clusterSchema, locationSchema, nodesSchema, ringSchema } from '@circlet/shared/api/cluster.ts';
+import type { ProblemCode } from '@circlet/shared/api/codes.ts';
+import { explanationSchema } from '@circlet/shared/api/explanation.ts';
+import { healthSchema } from '@circlet/shared/api/health.ts';
+import { lockHolderSchema, lockSchema } from '@circlet/shared/api/locks.ts';
 import {
   batchAnswerSchema,
   batchSchema,
@@ -28,10 +28,10 @@ import {
   resultSchema,
   siblingSchema,
   siblingsSchema,
-} from '@circlet/api/objects.ts';
-import { problemSchema } from '@circlet/api/problems.ts';
-import { eventsSchema, processesSchema } from '@circlet/api/diagnostics.ts';
-import { loadSchema, trafficSchema } from '@circlet/api/traffic.ts';
+} from '@circlet/shared/api/objects.ts';
+import { problemSchema } from '@circlet/shared/api/problems.ts';
+import { eventsSchema, processesSchema } from '@circlet/shared/api/diagnostics.ts';
+import { loadSchema, trafficSchema } from '@circlet/shared/api/traffic.ts';
 import {
   transactionOperationSchema,
   transactionSchema,
@@ -39,13 +39,13 @@ import {
   snapshotKeySchema,
   snapshotSchema,
   snapshotResultSchema,
-} from '@circlet/api/transactions.ts';
+} from '@circlet/shared/api/transactions.ts';
 import {
   watchChangeSchema,
   watchCursorSchema,
   watchResetSchema,
   watchUnreadableSchema,
-} from '@circlet/api/watch.ts';
+} from '@circlet/shared/api/watch.ts';
 import { TTL_SECONDS_MAX } from '@circlet/shared/protocol/limits.ts';
 import * as z from 'zod';
 import type { RouteId } from '../routes.ts';

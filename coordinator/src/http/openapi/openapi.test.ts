@@ -1,4 +1,4 @@
-import { PROBLEMS } from '@circlet/api/codes.ts';
+import { PROBLEMS } from '@circlet/shared/api/codes.ts';
 import { describe, expect, it } from 'vitest';
 import * as z from 'zod';
 import { testApp } from '../../../testing/app.ts';

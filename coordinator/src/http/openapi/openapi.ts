@@ -1,6 +1,6 @@
-import { replicaCountSchema } from '@circlet/api/buckets.ts';
-import { type ProblemCode, PROBLEMS } from '@circlet/api/codes.ts';
-import { problemSchema } from '@circlet/api/problems.ts';
+import { replicaCountSchema } from '@circlet/shared/api/buckets.ts';
+import { type ProblemCode, PROBLEMS } from '@circlet/shared/api/codes.ts';
+import { problemSchema } from '@circlet/shared/api/problems.ts';
 import { ATOMIC_BUCKET_BYTES_MAX } from '@circlet/shared/atomic/key.ts';
 import { BUCKET_BYTES_MAX, KEY_BYTES_MAX } from '@circlet/shared/protocol/limits.ts';
 import * as z from 'zod';

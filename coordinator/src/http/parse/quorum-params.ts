@@ -1,5 +1,5 @@
-import { WAIT_SECONDS_MAX } from '@circlet/api/codes.ts';
-import { KEYS_DEFAULT, KEYS_MAX, querySchemas } from '@circlet/api/query.ts';
+import { WAIT_SECONDS_MAX } from '@circlet/shared/api/codes.ts';
+import { KEYS_DEFAULT, KEYS_MAX, querySchemas } from '@circlet/shared/api/query.ts';
 import {
   REPLICAS_MAX,
   TIMEOUT_MS_DEFAULT,

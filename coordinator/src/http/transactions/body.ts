@@ -2,7 +2,7 @@ import {
   snapshotSchema,
   type TransactionOperation,
   transactionOperationSchema,
-} from '@circlet/api/transactions.ts';
+} from '@circlet/shared/api/transactions.ts';
 import { isQueueKey } from '@circlet/shared/atomic/lock-format.ts';
 import { PATCH_BYTES_MAX } from '@circlet/shared/atomic/patch-codec.ts';
 import { elementsOf, membersOf } from '@circlet/shared/atomic/patch-json.ts';

@@ -1,4 +1,4 @@
-import type { Explanation } from '@circlet/api/explanation.ts';
+import type { Explanation } from '@circlet/shared/api/explanation.ts';
 import type { OperationReport } from '../../core/rpc/report.ts';
 import type { AttemptReport } from '../../core/transactions/contract.ts';
 import { explanationOf } from '../kv/explanation.ts';

@@ -1,5 +1,5 @@
-import { FINAL_HEADER, REPLAYED_HEADER } from '@circlet/api/codes.ts';
-import type { TransactionResult } from '@circlet/api/transactions.ts';
+import { FINAL_HEADER, REPLAYED_HEADER } from '@circlet/shared/api/codes.ts';
+import type { TransactionResult } from '@circlet/shared/api/transactions.ts';
 import { TRANSACTION_VALUE_BYTES_MAX } from '@circlet/shared/transaction/limits.ts';
 import type { Admission } from '../../core/admission/admission.ts';
 import { CapacityShare } from '../../core/admission/capacity.ts';

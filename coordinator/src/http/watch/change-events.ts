@@ -1,4 +1,4 @@
-import type { WatchChange as ChangeJson, WatchEventData } from '@circlet/api/watch.ts';
+import type { WatchChange as ChangeJson, WatchEventData } from '@circlet/shared/api/watch.ts';
 import { splitKey } from '@circlet/shared/ring/key.ts';
 import type { WatchChange } from '../../core/watch/contract.ts';
 import type { AtomicService } from '../../service/atomic-service.ts';

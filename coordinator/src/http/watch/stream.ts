@@ -1,4 +1,4 @@
-import { WATCH_ATOMIC_PREFIX, WATCH_OBJECTS_PREFIX } from '@circlet/api/codes.ts';
+import { WATCH_ATOMIC_PREFIX, WATCH_OBJECTS_PREFIX } from '@circlet/shared/api/codes.ts';
 import { fullKey, splitKey } from '@circlet/shared/ring/key.ts';
 import type { WatchEvent } from '../../core/watch/contract.ts';
 import { isCursor } from '../../core/watch/cursor.ts';

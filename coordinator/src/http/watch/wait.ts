@@ -1,4 +1,4 @@
-import { ATOMIC_PREFIX, LOCKS_PREFIX } from '@circlet/api/codes.ts';
+import { ATOMIC_PREFIX, LOCKS_PREFIX } from '@circlet/shared/api/codes.ts';
 import type { Context } from '@circlet/shared/causality/context.ts';
 import { statusOf } from '../../service/problems.ts';
 import { atomicKeyOf, bucketOf, keyInPath } from '../parse/key-path.ts';

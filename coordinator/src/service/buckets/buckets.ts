@@ -1,5 +1,5 @@
-import type { BucketProperties } from '@circlet/api/buckets.ts';
-import { LAST_WRITE_WINS, SIBLINGS } from '@circlet/api/codes.ts';
+import type { BucketProperties } from '@circlet/shared/api/buckets.ts';
+import { LAST_WRITE_WINS, SIBLINGS } from '@circlet/shared/api/codes.ts';
 import { latin1 } from '@circlet/shared/codec/bytes.ts';
 import type { LogEvent } from '@circlet/shared/host/machine.ts';
 import { TIMEOUT_MS_DEFAULT, TIMEOUT_MS_MIN, VALUE_BYTES_MAX } from '@circlet/shared/protocol/limits.ts';

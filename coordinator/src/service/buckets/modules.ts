@@ -1,8 +1,8 @@
-import { LAST_WRITE_WINS, SIBLINGS } from '@circlet/api/codes.ts';
+import { LAST_WRITE_WINS, SIBLINGS } from '@circlet/shared/api/codes.ts';
 import type { LogEvent } from '@circlet/shared/host/machine.ts';
 import { type FullKey, splitKey } from '@circlet/shared/ring/key.ts';
-import { Reconcilers as Loaded } from '@circlet/reconcile/reconcilers.ts';
-import { mergedType } from '@circlet/reconcile/stored.ts';
+import { Reconcilers as Loaded } from '../../reconcile/reconcilers.ts';
+import { mergedType } from '../../reconcile/stored.ts';
 import type { Part } from '../part.ts';
 import { NO_RECONCILERS, type Reconcile, type Reconcilers, type Unmerged } from './reconcile.ts';
 

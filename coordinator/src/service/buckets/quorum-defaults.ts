@@ -1,4 +1,4 @@
-import type { querySchemas } from '@circlet/api/query.ts';
+import type { querySchemas } from '@circlet/shared/api/query.ts';
 import type * as z from 'zod';
 
 /** A bucket's default quorum parameters, in the form of parsed query parameters. */

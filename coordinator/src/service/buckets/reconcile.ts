@@ -1,5 +1,5 @@
-import type { LAST_WRITE_WINS } from '@circlet/api/codes.ts';
-import type { Failure } from '@circlet/reconcile/reconcilers.ts';
+import type { LAST_WRITE_WINS } from '@circlet/shared/api/codes.ts';
+import type { Failure } from '../../reconcile/reconcilers.ts';
 import type { FullKey } from '@circlet/shared/ring/key.ts';
 import type { Part } from '../part.ts';
 

@@ -1,4 +1,4 @@
-import { type BucketProperties, propertiesSchema } from '@circlet/api/buckets.ts';
+import { type BucketProperties, propertiesSchema } from '@circlet/shared/api/buckets.ts';
 import * as z from 'zod';
 
 /**

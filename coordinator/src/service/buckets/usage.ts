@@ -1,5 +1,5 @@
 import { majorityOf } from '@circlet/shared/ring/too-few-members.ts';
-import type { Usage } from '@circlet/api/buckets.ts';
+import type { Usage } from '@circlet/shared/api/buckets.ts';
 import { USAGE_PAGE_BUCKETS, WHOLE_SHARE } from '@circlet/shared/protocol/operator-node/usage.ts';
 import type { Ring } from '@circlet/shared/ring/topology.ts';
 import type { CoordinatorPort } from '../port.ts';

@@ -1,4 +1,4 @@
-import { consequencesOf } from '@circlet/api/availability.ts';
+import { consequencesOf } from '@circlet/shared/api/availability.ts';
 import type { ClusterEvent } from '@circlet/shared/protocol/operator-node/diagnostics.ts';
 import { isRemoved, replicasChangeOf, type Ring } from '@circlet/shared/ring/topology.ts';
 import { availabilityOf, isRefilling } from '../availability.ts';

@@ -1,4 +1,4 @@
-import { LAST_WRITE_WINS } from '@circlet/api/codes.ts';
+import { LAST_WRITE_WINS } from '@circlet/shared/api/codes.ts';
 import { unreachable } from '@circlet/shared/assert.ts';
 import type { FullKey } from '@circlet/shared/ring/key.ts';
 import type { Reconcile } from '../buckets/reconcile.ts';

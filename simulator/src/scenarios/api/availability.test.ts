@@ -1,7 +1,7 @@
 // GET /v1/cluster predicts the shares of keys that are unavailable. These scenarios send each kind of request for
 // one key of every vnode, and compare the shares that fail.
 
-import { clusterSchema, nodesSchema } from '@circlet/api/cluster.ts';
+import { clusterSchema, nodesSchema } from '@circlet/shared/api/cluster.ts';
 import { must } from '@circlet/shared/assert.ts';
 import type { FullKey } from '@circlet/shared/ring/key.ts';
 import { positionOf, vnodeOf } from '@circlet/shared/ring/position.ts';

@@ -1,7 +1,7 @@
 // GET /v1/usage combines the counts of the storage nodes. These scenarios show when it is exact, and that it says
 // when it may lack a bucket.
 
-import { type Usage, usageSchema } from '@circlet/api/buckets.ts';
+import { type Usage, usageSchema } from '@circlet/shared/api/buckets.ts';
 import { fullKey } from '@circlet/shared/ring/key.ts';
 import { expect, it } from 'vitest';
 import { miscountOf } from '../../checks/usage.ts';

@@ -1,7 +1,7 @@
 // The table of changes in trouble. An operator asks for each change, in each phase of another and with members that
 // cannot do their part, while clients write. The operator knows only what refusals and the change's status say.
 
-import type { ChangeRequest } from '@circlet/api/changes.ts';
+import type { ChangeRequest } from '@circlet/shared/api/changes.ts';
 import { must } from '@circlet/shared/assert.ts';
 import { isRemoved, type Topology, votersOf } from '@circlet/shared/ring/topology.ts';
 import type { World } from '../../world/world.ts';

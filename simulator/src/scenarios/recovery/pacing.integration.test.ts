@@ -1,6 +1,6 @@
 // Work takes no virtual time, so these scenarios show the pace that a node allows itself.
 
-import type { NodeList } from '@circlet/api/cluster.ts';
+import type { NodeList } from '@circlet/shared/api/cluster.ts';
 import { must } from '@circlet/shared/assert.ts';
 import { positionOf, prefixOf } from '@circlet/shared/ring/position.ts';
 import type { RepairOptions } from '@circlet/storage/core/anti-entropy/anti-entropy.ts';

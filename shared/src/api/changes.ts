@@ -1,7 +1,7 @@
-import { NODE_NAME } from '@circlet/shared/causality/dot.ts';
-import { CHANGED_MAX } from '@circlet/shared/protocol/operator-node/change-request.ts';
-import { REPLICAS_MAX } from '@circlet/shared/protocol/limits.ts';
-import { WEIGHT_MAX } from '@circlet/shared/ring/topology.ts';
+import { NODE_NAME } from '../causality/dot.ts';
+import { CHANGED_MAX } from '../protocol/operator-node/change-request.ts';
+import { REPLICAS_MAX } from '../protocol/limits.ts';
+import { WEIGHT_MAX } from '../ring/topology.ts';
 import * as z from 'zod';
 import { liveness, replicasChangeSchema } from './cluster.ts';
 

@@ -1,4 +1,4 @@
-import { PATCH_DEPTH_MAX, PATCH_OPERATIONS_MAX } from '@circlet/shared/atomic/patch-codec.ts';
+import { PATCH_DEPTH_MAX, PATCH_OPERATIONS_MAX } from '../atomic/patch-codec.ts';
 import * as z from 'zod';
 import { keysSchema } from './objects.ts';
 

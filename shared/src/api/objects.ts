@@ -1,4 +1,4 @@
-import { BATCH_OPERATIONS_MAX, TTL_SECONDS_MAX } from '@circlet/shared/protocol/limits.ts';
+import { BATCH_OPERATIONS_MAX, TTL_SECONDS_MAX } from '../protocol/limits.ts';
 import * as z from 'zod';
 import { problemSchema } from './problems.ts';
 

@@ -1,4 +1,4 @@
-import { NODE_NAME } from '@circlet/shared/causality/dot.ts';
+import { NODE_NAME } from '../causality/dot.ts';
 import * as z from 'zod';
 import { liveness } from './cluster.ts';
 

@@ -1,10 +1,5 @@
-import { ATOMIC_BUCKET_BYTES_MAX } from '@circlet/shared/atomic/key.ts';
-import {
-  KEY_BYTES_MAX,
-  TIMEOUT_MS_DEFAULT,
-  TIMEOUT_MS_MAX,
-  TIMEOUT_MS_MIN,
-} from '@circlet/shared/protocol/limits.ts';
+import { ATOMIC_BUCKET_BYTES_MAX } from '../atomic/key.ts';
+import { KEY_BYTES_MAX, TIMEOUT_MS_DEFAULT, TIMEOUT_MS_MAX, TIMEOUT_MS_MIN } from '../protocol/limits.ts';
 import * as z from 'zod';
 import { WAIT_SECONDS_MAX } from './codes.ts';
 

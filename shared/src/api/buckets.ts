@@ -1,9 +1,4 @@
-import {
-  BUCKET_BYTES_MAX,
-  REPLICAS_MAX,
-  TTL_SECONDS_MAX,
-  VALUE_BYTES_MAX,
-} from '@circlet/shared/protocol/limits.ts';
+import { BUCKET_BYTES_MAX, REPLICAS_MAX, TTL_SECONDS_MAX, VALUE_BYTES_MAX } from '../protocol/limits.ts';
 import * as z from 'zod';
 
 /** A quorum as a number. A coordinator also refuses one above the N of its cluster. */

@@ -1,6 +1,6 @@
-import { ATOMIC_BUCKET_BYTES_MAX } from '@circlet/shared/atomic/key.ts';
-import { KEY_BYTES_MAX, TTL_SECONDS_MAX } from '@circlet/shared/protocol/limits.ts';
-import { TRANSACTION_KEYS_MAX } from '@circlet/shared/transaction/limits.ts';
+import { ATOMIC_BUCKET_BYTES_MAX } from '../atomic/key.ts';
+import { KEY_BYTES_MAX, TTL_SECONDS_MAX } from '../protocol/limits.ts';
+import { TRANSACTION_KEYS_MAX } from '../transaction/limits.ts';
 import * as z from 'zod';
 import { atomicObjectSchema, patchResultSchema, patchSchema } from './atomic.ts';
 import { tagConditions } from './objects.ts';

@@ -1,4 +1,4 @@
-import { planPlacement } from '@circlet/shared/placement/planner.ts';
+import { planPlacement } from '../placement/planner.ts';
 import { expect, it } from 'vitest';
 import { unevenZones, zoneWithHalf } from './zones.ts';
 
