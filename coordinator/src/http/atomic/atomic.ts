@@ -25,7 +25,7 @@ import { type BucketRules, type Buckets, timeLeftAfter } from '../../service/buc
 import type { HttpLimits } from '../../service/limits.ts';
 import { invalidParameter } from '../../service/problems.ts';
 import { checkedIdempotency } from '../../service/write-id.ts';
-import { filterReports, withExplanation } from '../kv/explanation.ts';
+import { filterReports, withExplanation } from '../kv/explained.ts';
 import {
   addExpiryHeaders,
   etagHeaders,

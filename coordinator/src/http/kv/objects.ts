@@ -12,7 +12,7 @@ import type { Quorum } from '../../core/client.ts';
 import { withTimeout } from '../../core/request/quorum.ts';
 import { encodeBodyHead } from '../../core/request/body.ts';
 import { CONFLICT_HEADER, conflictOf } from './conflict.ts';
-import { filterReports, withExplanation } from './explanation.ts';
+import { filterReports, withExplanation } from './explained.ts';
 import { bucketOf, keyInPath } from '../parse/key-path.ts';
 import { type HttpLimits, SIBLINGS_RESPONSE_BYTES_MAX } from '../../service/limits.ts';
 import { multipart } from './multipart.ts';

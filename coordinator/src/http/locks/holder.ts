@@ -7,7 +7,7 @@ import { encodeBody } from '../../core/request/body.ts';
 import type { AtomicService } from '../../service/atomic-service.ts';
 import type { Problem } from '../../service/problems.ts';
 import { digest8 } from '../../service/write-id.ts';
-import { filterReports } from '../kv/explanation.ts';
+import { filterReports } from '../kv/explained.ts';
 import { etagHeaders } from '../kv/value-headers.ts';
 import { atomicKeyOf, bucketOf, keyInPath } from '../parse/key-path.ts';
 import { isUnmodified, readConditions } from '../parse/preconditions.ts';

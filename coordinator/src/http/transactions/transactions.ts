@@ -21,7 +21,7 @@ import type { Demand } from '../../telemetry/recent-load.ts';
 import { atomicJson } from '../atomic/atomic-key-space.ts';
 import { afterWait, isRetryOf, retryForMsOf } from '../atomic/atomic.ts';
 import { TWO_VISITS, weightOfBytes } from '../../core/admission/costs.ts';
-import { EXPLAIN_HEADER } from '../kv/explanation.ts';
+import { EXPLAIN_HEADER } from '../kv/explained.ts';
 import { EncodedItem, listReply } from '../kv/json-list.ts';
 import { ttlWarning, withWarning } from '../kv/warnings.ts';
 import { checkBodyEncoding } from '../parse/preconditions.ts';
