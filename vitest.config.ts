@@ -77,7 +77,7 @@ const PROJECTS = {
   },
   // The client must behave the same with `autoBatch`. These tests run a second time, with that option as the default.
   'auto-batch': {
-    include: ['{client/src,adapters}/**/*.test.ts'],
+    include: ['client/{src,adapters}/**/*.test.ts'],
     exclude: [...exclude, '**/*.long.test.ts', ...WITHOUT_AUTO_BATCH],
     ...PATIENT,
     setupFiles: [...SETUP, 'client/testing/with-auto-batch.ts'],

@@ -1,10 +1,10 @@
 import { promisify } from 'node:util';
 import { connect } from 'circlet/client';
 import type { SessionData } from 'express-session';
-import { CircletStore as RateLimitStore } from '../../adapters/express-rate-limit.ts';
-import { CircletStore as SessionStore } from '../../adapters/express-session.ts';
-import { KeyvCirclet } from '../../adapters/keyv.ts';
-import { circletDriver } from '../../adapters/unstorage.ts';
+import { CircletStore as RateLimitStore } from '../../client/adapters/express-rate-limit.ts';
+import { CircletStore as SessionStore } from '../../client/adapters/express-session.ts';
+import { KeyvCirclet } from '../../client/adapters/keyv.ts';
+import { circletDriver } from '../../client/adapters/unstorage.ts';
 import { range } from '../../client/testing/helpers.ts';
 import { type Command, type Driver, start } from './driver.ts';
 import { type Store, TTL_STEP } from './plain-variable.ts';

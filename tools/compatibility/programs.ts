@@ -66,7 +66,10 @@ function writeProject(project: string, program: string, root: string): void {
     join(project, 'main.mts'),
     root === ROOT ? source : source.replaceAll('@ts-expect-error', ''),
   );
-  const paths = { 'circlet/client': [`${root}/client/src/index.ts`], 'circlet/*': [`${root}/adapters/*.ts`] };
+  const paths = {
+    'circlet/client': [`${root}/client/src/index.ts`],
+    'circlet/*': [`${root}/client/adapters/*.ts`, `${root}/adapters/*.ts`],
+  };
   const config = { extends: `${root}/tsconfig.base.json`, compilerOptions: { paths }, files: ['main.mts'] };
   writeFileSync(join(project, 'tsconfig.json'), JSON.stringify(config));
 }

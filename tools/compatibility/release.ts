@@ -21,7 +21,7 @@ const CLIENTS = [
 
 /** Returns where a module of a release up to 0.6.0 is today. */
 const todaysPathOf = (path: string): string =>
-  path.replace(/^reconcile\/src\//, 'coordinator/src/reconcile/');
+  path.replace(/^reconcile\/src\//, 'coordinator/src/reconcile/').replace(/^adapters\//, 'client/adapters/');
 
 /** An unpacked release whose entry points lead to today's code. Its tests, helpers and other modules stay as they were. */
 export class Release {

@@ -40,7 +40,9 @@ it("every imported package is in the workspace's package.json or, for a test, in
   const files = repositoryFiles().filter((file) => /\.tsx?$/.test(file));
   const undeclared = files.flatMap((file) => {
     const isTest = /\.test\.ts$|\/testing\//.test(file);
-    const declared = new Set([file.split('/')[0] ?? '', ...(isTest ? ['.'] : [])].flatMap(declaredIn));
+    // The adapters ship in the root's package, whose peers they import.
+    const isOfRoot = isTest || file.startsWith('client/adapters/');
+    const declared = new Set([file.split('/')[0] ?? '', ...(isOfRoot ? ['.'] : [])].flatMap(declaredIn));
     const source = readFileSync(join(ROOT, file), 'utf8');
     const imports = source.matchAll(/^(?:import|export|\}) .*from '((?:@[\w-]+\/)?\w[\w.-]*)[/']/gm);
     return [...imports].flatMap(([, name = '']) => (declared.has(name) ? [] : `${file}: ${name}`));

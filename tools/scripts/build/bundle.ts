@@ -41,11 +41,17 @@ function shebangOf(source: string): string {
   return /^#!.*/.exec(readFileSync(source, 'utf8'))?.[0] ?? '';
 }
 
-/** Leaves the imports of these packages, and of Node's modules, as they are. */
-export function external(packages: readonly string[]): Plugin {
+/** Leaves the imports of these packages, and of Node's modules, as they are, or as `renamed` says. */
+export function external(
+  packages: readonly string[],
+  renamed: Readonly<Record<string, string>> = {},
+): Plugin {
   return {
     name: 'external',
-    resolveId: (id) => (packages.includes(id) || id.startsWith('node:') ? { id, external: true } : null),
+    resolveId: (imported) => {
+      const id = renamed[imported] ?? imported;
+      return packages.includes(id) || id.startsWith('node:') ? { id, external: true } : null;
+    },
   };
 }
 

@@ -13,6 +13,8 @@ interface Entry {
   readonly folder: string;
   /** The packages that its users have installed. */
   readonly packages: readonly string[];
+  /** The names under which its users have installed some of its imports. */
+  readonly renamed?: Readonly<Record<string, string>>;
 }
 
 /**
@@ -26,21 +28,22 @@ export function writeDeclarations(entries: readonly Entry[], outDir: string): vo
       entries.map(({ source }) => source),
       emitted,
     );
-    for (const { source, folder, packages } of entries)
-      copyReachable(join(emitted, dirname(source)), basename(source), join(outDir, folder), packages);
+    for (const entry of entries)
+      copyReachable(join(emitted, dirname(entry.source)), join(outDir, entry.folder), entry);
   } finally {
     rmSync(emitted, { recursive: true, force: true });
   }
 }
 
-function copyReachable(from: string, entry: string, to: string, packages: readonly string[]): void {
-  const sources = new Set([entry]);
+function copyReachable(from: string, to: string, { source: entry, packages, renamed = {} }: Entry): void {
+  const sources = new Set([basename(entry)]);
   for (const source of sources) {
     const path = source.replace(/\.ts$/, '.d.ts');
     const text = readFileSync(join(from, path), 'utf8').replace(
       IMPORT,
       (unchanged, before: string, imported: string) => {
         if (packages.includes(imported)) return unchanged;
+        if (imported in renamed) return `${before}'${renamed[imported]}'`;
         const next = join(dirname(source), imported);
         if (!imported.startsWith('.') || next.startsWith('..'))
           throw new Error(`the public types of ${source} import ${imported}`);

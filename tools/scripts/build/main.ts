@@ -32,6 +32,8 @@ const MODULES = {
 const ADAPTED = Object.keys(manifest.peerDependencies).filter((name) => name !== ROCKSDB);
 /** What the adapters import from the application's installation. */
 const INSTALLED = ['circlet/client', ...ADAPTED];
+/** An application has one copy of the client, which its adapters share. */
+const AS_INSTALLED = { '@circlet/client/index.ts': 'circlet/client' };
 
 const dist = join(ROOT, 'dist');
 const clientDist = join(ROOT, 'client/dist');
@@ -45,8 +47,8 @@ const forNode = {
 const webConsole = await embeddedConsole();
 const chunks = await bundle(forNode, dist, 'node', [webConsole.plugin, external([ROCKSDB])]);
 await bundle({ 'index.js': MODULES.client }, join(dist, 'client'), 'neutral');
-const adapters = Object.fromEntries(ADAPTED.map((name) => [`${name}.js`, `adapters/${name}.ts`]));
-await bundle(adapters, join(dist, 'adapters'), 'neutral', [external(INSTALLED)]);
+const adapters = Object.fromEntries(ADAPTED.map((name) => [`${name}.js`, `client/adapters/${name}.ts`]));
+await bundle(adapters, join(dist, 'adapters'), 'neutral', [external(INSTALLED, AS_INSTALLED)]);
 const modules = Object.values(manifest.exports).flatMap((each) =>
   typeof each === 'string' ? [] : each.default,
 );
@@ -54,7 +56,12 @@ for (const path of new Set(modules)) await writeCommonJs(join(ROOT, path), INSTA
 writeDeclarations(
   [
     ...Object.entries(MODULES).map(([folder, source]) => ({ folder, source, packages: [] })),
-    ...Object.values(adapters).map((source) => ({ folder: 'adapters', source, packages: INSTALLED })),
+    ...Object.values(adapters).map((source) => ({
+      folder: 'adapters',
+      source,
+      packages: INSTALLED,
+      renamed: AS_INSTALLED,
+    })),
   ],
   dist,
 );

@@ -1,4 +1,5 @@
 import { execFile } from 'node:child_process';
+import { join } from 'node:path';
 import { promisify } from 'node:util';
 import { clusterForFile } from '@circlet/cluster/testing/fixtures.ts';
 import { expect, it } from 'vitest';
@@ -19,6 +20,6 @@ it.each([
     await storage.setItem('a', 1);
     ${after}`;
   const args = ['--conditions=circlet-source', '--input-type=module', '-e', script];
-  const options = { cwd: import.meta.dirname, timeout: 60_000 };
+  const options = { cwd: join(import.meta.dirname, '../..'), timeout: 60_000 };
   expect((await promisify(execFile)(process.execPath, args, options)).stdout).toBe('update a\n');
 });

@@ -3,12 +3,12 @@ import { dirname, join } from 'node:path';
 import { freePorts } from '@circlet/cluster/free-ports.ts';
 import { clusterForFile } from '@circlet/cluster/testing/fixtures.ts';
 import { PINNED, platformPackage } from '@circlet/shared/find-node';
-import { connect } from 'circlet/client';
+import { connect } from '@circlet/client/index.ts';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
-import manifest from '../package.json' with { type: 'json' };
-import { NewUser } from '../tools/testing/new-user.ts';
+import manifest from '../../package.json' with { type: 'json' };
+import { NewUser } from '../../tools/testing/new-user.ts';
 
-const MODULES = join(import.meta.dirname, '../node_modules');
+const MODULES = join(import.meta.dirname, '../../node_modules');
 const PACKAGES = [
   'jest@30.5.2',
   'nitropack@2.14.0',

@@ -1,4 +1,4 @@
-import type { Circlet } from 'circlet/client';
+import type { Circlet } from '@circlet/client/index.ts';
 import { codeOf } from '../options.ts';
 import { warn } from '../warn.ts';
 

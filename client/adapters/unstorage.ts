@@ -1,4 +1,4 @@
-import type { Bucket } from 'circlet/client';
+import type { Bucket } from '@circlet/client/index.ts';
 import type { Driver, TransactionOptions } from 'unstorage';
 import { Items, type NewItem } from './cache/items.ts';
 import { Watcher } from './cache/watcher.ts';

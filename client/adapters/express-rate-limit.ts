@@ -1,4 +1,4 @@
-import type { AtomicBucket, Circlet } from 'circlet/client';
+import type { AtomicBucket, Circlet } from '@circlet/client/index.ts';
 import type { ClientRateLimitInfo, Options, Store } from 'express-rate-limit';
 import { Counters } from './limiter/counters.ts';
 import { defaultPrefix, prefixesInUse, restartNumbering } from './limiter/prefixes.ts';

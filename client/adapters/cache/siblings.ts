@@ -1,4 +1,4 @@
-import type { RawClient, ReadResult, Sibling } from 'circlet/client';
+import type { RawClient, ReadResult, Sibling } from '@circlet/client/index.ts';
 import { hashOf } from '../names.ts';
 import { codeOf } from '../options.ts';
 

@@ -1,7 +1,7 @@
 import { promisify } from 'node:util';
 import { respond } from '@circlet/cluster/testing/fault-proxy.ts';
 import { clusterForFile, proxyTo } from '@circlet/cluster/testing/fixtures.ts';
-import { connect } from 'circlet/client';
+import { connect } from '@circlet/client/index.ts';
 import type { SessionData } from 'express-session';
 import { expect, it } from 'vitest';
 import { CircletStore } from './express-session.ts';

@@ -1,6 +1,6 @@
 import { TTL_SECONDS_MAX } from '@circlet/client/limits.ts';
 import { CONNECT } from '@circlet/client/options.ts';
-import { type Circlet, type CircletError, connect, type ConnectOptions } from 'circlet/client';
+import { type Circlet, type CircletError, connect, type ConnectOptions } from '@circlet/client/index.ts';
 
 /** A client, or the options from which to create one, and the bucket to use. */
 export type StoreOptions = ({ readonly client: Circlet } | ConnectOptions) & {

@@ -1,5 +1,5 @@
 import { clusterForFile } from '@circlet/cluster/testing/fixtures.ts';
-import { connect } from 'circlet/client';
+import { connect } from '@circlet/client/index.ts';
 import { expect, it } from 'vitest';
 import { Items } from './items.ts';
 

@@ -1,4 +1,4 @@
-import type { Bucket, Circlet, CircletError, KeyChange, WatchStatus } from 'circlet/client';
+import type { Bucket, Circlet, CircletError, KeyChange, WatchStatus } from '@circlet/client/index.ts';
 import { isHashed, rangeOf } from '../names.ts';
 import { warn } from '../warn.ts';
 import { decode } from './encoding.ts';

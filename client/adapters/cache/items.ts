@@ -1,5 +1,12 @@
 import { BATCH_OPERATIONS_MAX } from '@circlet/client/limits.ts';
-import type { BatchError, Bucket, Circlet, EntryToSet, Sibling, WriteOptions } from 'circlet/client';
+import type {
+  BatchError,
+  Bucket,
+  Circlet,
+  EntryToSet,
+  Sibling,
+  WriteOptions,
+} from '@circlet/client/index.ts';
 import { isHashed, nameOf, rangeOf } from '../names.ts';
 import { codeOf } from '../options.ts';
 import { decode, encode, type Item } from './encoding.ts';

@@ -1,6 +1,6 @@
 import { respond } from '@circlet/cluster/testing/fault-proxy.ts';
 import { clusterForFile, proxyTo } from '@circlet/cluster/testing/fixtures.ts';
-import { connect } from 'circlet/client';
+import { connect } from '@circlet/client/index.ts';
 import { Keyv } from 'keyv';
 import { Keyv as Keyv6 } from 'keyv6';
 import { expect, it, vi } from 'vitest';

@@ -1,4 +1,4 @@
-import { type AtomicBucket, type Entry, UNCHANGED } from 'circlet/client';
+import { type AtomicBucket, type Entry, UNCHANGED } from '@circlet/client/index.ts';
 import type { ClientRateLimitInfo } from 'express-rate-limit';
 import { codeOf, roundingMsOf, ttlSecondsOf } from '../options.ts';
 

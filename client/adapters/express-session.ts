@@ -1,5 +1,5 @@
 import { callbackify } from 'node:util';
-import { type AtomicBucket, CircletError, type RawClient, UNCHANGED } from 'circlet/client';
+import { type AtomicBucket, CircletError, type RawClient, UNCHANGED } from '@circlet/client/index.ts';
 import session, { type SessionData } from 'express-session';
 import { nameOf } from './names.ts';
 import { checked, clientOf, codeOf, type StoreOptions, ttlSecondsOf, type WithWrapper } from './options.ts';

@@ -9,7 +9,7 @@ import { KeyvCirclet } from '../keyv.ts';
 
 type Suite = (runner: typeof vitest, keyv: typeof Keyv, store: () => KeyvCirclet) => void;
 
-const folder = join(import.meta.dirname, '../../.tools/keyv-suite');
+const folder = join(import.meta.dirname, '../../../.tools/keyv-suite');
 cpSync(join(import.meta.dirname, 'package.json'), join(folder, 'package.json'));
 execFileSync('npm', ['install', '--prefix', folder, '--ignore-scripts', '--no-audit', '--loglevel=error']);
 const suites: Record<'default' | 'keyvIteratorTests', Suite> = createRequire(`${folder}/`)(

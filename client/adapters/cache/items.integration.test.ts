@@ -1,7 +1,7 @@
 import { randomBytes } from 'node:crypto';
 import { respond } from '@circlet/cluster/testing/fault-proxy.ts';
 import { clusterForFile, proxyTo } from '@circlet/cluster/testing/fixtures.ts';
-import { connect } from 'circlet/client';
+import { connect } from '@circlet/client/index.ts';
 import { expect, it } from 'vitest';
 import { Items } from './items.ts';
 

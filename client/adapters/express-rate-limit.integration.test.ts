@@ -1,6 +1,6 @@
 import { edit, respond } from '@circlet/cluster/testing/fault-proxy.ts';
 import { clusterForFile, proxyTo } from '@circlet/cluster/testing/fixtures.ts';
-import { connect } from 'circlet/client';
+import { connect } from '@circlet/client/index.ts';
 import express from 'express';
 import { rateLimit } from 'express-rate-limit';
 import { expect, it, vi } from 'vitest';

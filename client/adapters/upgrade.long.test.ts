@@ -10,7 +10,7 @@ import { Keyv } from 'keyv';
 import { createStorage } from 'unstorage';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 
-const ROOT = join(import.meta.dirname, '..');
+const ROOT = join(import.meta.dirname, '../..');
 const { url } = await clusterForFile();
 
 async function storesOf(root: string) {
@@ -38,7 +38,7 @@ describe.runIf(hasHistory(RELEASE.format8))('beside the adapters of an earlier r
       input: execFileSync('git', ['archive', RELEASE.format8, 'adapters'], { cwd: ROOT }),
     });
     old = await storesOf(released);
-    current = await storesOf(ROOT);
+    current = await storesOf(join(ROOT, 'client'));
   });
   afterAll(() => rmSync(released, { recursive: true }));
 
