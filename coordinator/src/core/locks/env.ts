@@ -15,7 +15,7 @@ export interface KeyOperation extends Omit<Scope, 'deadlineMs'> {
 
 export interface AtomicOutcome {
   readonly result: AtomicResult;
-  /** What the key held after the operation. Undefined after a failure, unless that was a refused condition. */
+  /** What the key held after the operation. Undefined after a failure, unless that was a refused condition or patch. */
   readonly after: { readonly value: AtomicValue | undefined; readonly revision: bigint } | undefined;
 }
 

@@ -114,11 +114,13 @@ export class Locks {
   }
 }
 
+const REFUSALS = new Set(['precondition_failed', 'wrong_type', 'out_of_range']);
+
 function outcomeOf(ended: Decided | Failed): AtomicOutcome {
   if (ended instanceof Failed) return { result: failed(ended.failure), after: undefined };
   const { result } = ended;
   const { value } = ended.after;
-  const isDecided = result.kind !== 'failed' || result.failure.code === 'precondition_failed';
+  const isDecided = result.kind !== 'failed' || REFUSALS.has(result.failure.code);
   return {
     result,
     after: isDecided ? { value: liveValue(value), revision: revisionNumber(value.revision) } : undefined,

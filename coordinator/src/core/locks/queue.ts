@@ -214,7 +214,7 @@ export class Queue {
     const sent = new Map<string, PlaceChange>();
     for (const [id, change] of this.changes) {
       if (change.kind === 'withdraw' && !this.ensureView(change.sinceMs)) continue;
-      const own = this.operationsFor(id, change);
+      const own = this.operationsFor(id, change, operations);
       const room = PATCH_OPERATIONS_MAX - operations.length;
       // Removals go from the front, so that a part of them leaves the served place to mark the rest.
       if (own.length <= room || change.kind === 'serve') operations.push(...own.slice(0, room));
@@ -240,7 +240,11 @@ export class Queue {
     else this.run({ ...PATCH, patch: encodePatch(operations) }, sent);
   }
 
-  private operationsFor(id: string, change: PlaceChange): readonly PatchOperation[] {
+  private operationsFor(
+    id: string,
+    change: PlaceChange,
+    earlier: readonly PatchOperation[],
+  ): readonly PatchOperation[] {
     const { atMs } = this.lock;
     if (change.kind === 'keep') {
       const leftMs = Math.ceil(change.untilMs - this.env.cycle.nowMs);
@@ -249,13 +253,14 @@ export class Queue {
     if (change.kind === 'reserve') return [set(id, reservedUntil(change.untilAtMs))];
     const { places } = this.view;
     const at = places.findIndex((place) => place.id === id);
-    if (at < 0) return [];
+    const own = places[at];
+    if (own === undefined) return [];
     if (change.kind === 'remove') return [unset(id)];
-    if (change.kind === 'end') return [set(id, atMs)];
+    if (change.kind === 'end') return endInPlace(own, atMs, earlier);
     if (change.kind === 'withdraw') {
       // Beside others the place stays, because it marks whose turn it is if an offer to it is on its way.
       const isAlone = places.every((place) => place.id === id || place.liveUntilMs <= atMs);
-      return [change.isOwn && isAlone ? unset(id) : set(id, withdrawnAt(atMs))];
+      return change.isOwn && isAlone ? [unset(id)] : endInPlace(own, withdrawnAt(atMs), earlier);
     }
     // An earlier `serve` of the same write removes its own part.
     const first =
@@ -319,6 +324,22 @@ const PATCH = {
   ttlIf: 'no_expiry',
   valueBytesMax: VALUE_BYTES_MAX,
 } as const;
+
+/**
+ * A plain `set` would append a place that has just been served. Its contender may still count as the last owner, so
+ * all waiters would seem to have had their turn. The increment refuses the patch if the place is gone.
+ */
+function endInPlace(
+  place: Place,
+  end: number | object,
+  earlier: readonly PatchOperation[],
+): readonly PatchOperation[] {
+  const { id, isWithdrawn, isReserved, keptUntilMs } = place;
+  if (isWithdrawn || keptUntilMs === 0 || earlier.some(({ path }) => path[0] === id)) return [];
+  // A client of 0.1.0 may have written a fraction, for which the patch would always be refused.
+  if (!Number.isSafeInteger(keptUntilMs)) return [set(id, end)];
+  return [{ op: 'increment', path: [id], by: 0, ...(isReserved ? { max: -1 } : { min: 1 }) }, set(id, end)];
+}
 
 function set(id: string, end: number | object): PatchOperation {
   return { op: 'set', path: [id], json: JSON.stringify(end) };

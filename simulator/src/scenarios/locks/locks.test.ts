@@ -305,6 +305,21 @@ describe('giving up', () => {
     expect(BigInt(locks.granted(second).token) - BigInt(owner.token)).toBe(2n);
   });
 
+  it('a contender that gives up while its place is being served costs the others no place', () => {
+    const { locks, world, owner } = heldLock();
+    const [first, second] = [locks.queue('q', 'a'), locks.queue('p', 'b'), locks.queue('p', 'c')];
+    const delayed = world.tap({ from: 'r', kind: ['propose', 'proposeTtl'] }, { delayMs: 100 });
+    const givingUp = locks.send('r', { kind: 'giveUp', contender: idOf('a') });
+    world.run(20);
+    delayed.stop();
+    locks.release('p', owner);
+    locks.release('p', locks.granted(first));
+    locks.granted(second);
+    expect(locks.result(givingUp)?.kind).toBe('ended');
+    world.run(PROMPT_MS);
+    expect(JSON.stringify(locks.stored('queue'))).toContain(idOf('c'));
+  });
+
   it('a stream of contenders that give up does not stop the writes of the queue', () => {
     const { locks, world } = heldLock();
     for (const node of world.storage) world.slow(node, 5);
