@@ -35,7 +35,8 @@ export class Rollbacks {
   /** A member that has not noticed, although another member with an intact disk has the evidence. */
   get overdue(): string | undefined {
     const { topologies, losses } = this.watch;
-    const isMember = (pod: string) => topologies.newest?.member(pod) !== undefined;
+    // Peers keep no mark of a disk that the operator has declared lost, and it counts towards no quorum.
+    const isMember = (pod: string) => topologies.newest?.member(pod)?.disk === this.world.store(pod).disk;
     const canTell = (pod: string) => isMember(pod) && !losses.hasDiskLoss(pod);
     return [...this.open].find(([pod, { witnesses }]) => isMember(pod) && witnesses.some(canTell))?.[0];
   }

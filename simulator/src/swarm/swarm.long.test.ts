@@ -28,6 +28,7 @@ describe('selected seeds', () => {
     ['coordinators that take different nodes for slow after the faults', 743_000_203],
     ['a holder of hints that is frozen during a move', 743_001_171],
     ['a commit that begins just before its deadline', 743_000_139],
+    ['a node that is removed after its disk was rolled back', 744_000_677],
   ] as const)('%s violates no invariant (seed %i)', { timeout: 120_000 }, ([, seed]) => {
     expect(runPlan(drawPlan(seed)).violations).toEqual([]);
   });
