@@ -61,6 +61,11 @@ function allowEnginesAndForbid(...patterns: Forbidden[]): DummyRuleMap {
   return { 'no-restricted-imports': ['error', { patterns }] };
 }
 
+/** Returns a pattern for text that does not begin with `prefix`. The linter's regular expressions cannot look ahead. */
+function otherThan(prefix: string): string {
+  return `(${Array.from(prefix, (letter, i) => `${prefix.slice(0, i)}[^${letter}]`).join('|')})`;
+}
+
 /** Forbids the workspaces that `LADDER` does not list, and relative paths that would bypass that check. */
 function ladder(workspace: keyof typeof LADDER, ...more: readonly string[]): readonly Forbidden[] {
   const all = Object.keys(LADDER) as (keyof typeof LADDER)[];
@@ -69,7 +74,9 @@ function ladder(workspace: keyof typeof LADDER, ...more: readonly string[]): rea
     .filter((name) => !below.includes(name))
     .map((name) => {
       const folder = below.find((each) => each.startsWith(`${name}/`));
-      return folder === undefined ? `${name}(/|$)` : `${name}/(?!${folder.slice(name.length + 1)}/)`;
+      return folder === undefined
+        ? `${name}(/|$)`
+        : `${name}/${otherThan(`${folder.slice(name.length + 1)}/`)}`;
     })
     .join('|');
   return [

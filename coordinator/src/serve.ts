@@ -3,7 +3,7 @@ import type { Secrets } from '@circlet/shared/io/secrets.ts';
 import { processTracer } from '@circlet/otel/traces/tracing.ts';
 import type { LogEvent } from '@circlet/shared/host/machine.ts';
 import type { Authenticator } from './auth/authenticator.ts';
-import type { Reconcilers } from './service/buckets/reconcile.ts';
+import type { ReconcilerPort } from './service/buckets/reconcile.ts';
 import { DEFAULT_HTTP_LIMITS } from './service/limits.ts';
 import type { BucketReader } from './service/buckets/buckets.ts';
 import { createAdminApp } from './http/admin-app.ts';
@@ -28,7 +28,7 @@ export interface ApiOptions {
   readonly port: number;
   readonly connectionsMax: number;
   readonly watchesMax?: number | undefined;
-  readonly reconcilers: Reconcilers;
+  readonly reconcilers: ReconcilerPort;
   readonly log: (event: LogEvent) => void;
   /** Undefined disables authentication. */
   readonly authenticator?: Authenticator | undefined;

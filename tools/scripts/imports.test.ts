@@ -52,9 +52,10 @@ it("every imported package is in the workspace's package.json or, for a test, in
 });
 
 it('an exported type name has one meaning in the servers', () => {
-  const sources = repositoryFiles().filter((file) =>
-    /^(shared|storage|coordinator)\/src\/.*(?<!\.test)\.ts$/.test(file),
-  );
+  // The API's JSON forms and the reconciler contract have public names, which may repeat those of what they describe.
+  const sources = repositoryFiles()
+    .filter((file) => /^(shared|storage|coordinator)\/src\/.*(?<!\.test)\.ts$/.test(file))
+    .filter((file) => !/^shared\/src\/api\/|\/reconcile\/contract\.ts$/.test(file));
   const declared = sources.flatMap((file) => {
     const source = readFileSync(join(ROOT, file), 'utf8');
     const names = source.matchAll(/^export (?:abstract )?(?:class|interface|type) (\w+)/gm);

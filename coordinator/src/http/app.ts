@@ -8,7 +8,7 @@ import type { SipKey } from '@circlet/shared/hash/siphash.ts';
 import { REPLICAS_MAX, VALUE_BYTES_MAX } from '@circlet/shared/protocol/limits.ts';
 import type { Authenticator } from '../auth/authenticator.ts';
 import { type BucketReader, Buckets } from '../service/buckets/buckets.ts';
-import { NO_RECONCILERS, type Reconcilers } from '../service/buckets/reconcile.ts';
+import { NO_RECONCILERS, type ReconcilerPort } from '../service/buckets/reconcile.ts';
 import { UsageReader } from '../service/buckets/usage.ts';
 import { WallClock } from '../service/buckets/wall-clock.ts';
 import { WriteNumbers } from '../core/write/write-numbers.ts';
@@ -83,7 +83,7 @@ export interface AppOptions {
   /** The pod's own, so that handlers and operations count against the same limits. */
   readonly admission?: Admission;
   /** Modules that merge siblings, in addition to the built-in `siblings` and `lww`. Default: none. */
-  readonly reconcilers?: Reconcilers;
+  readonly reconcilers?: ReconcilerPort;
   /** If undefined, requests need no credentials and have all rights. */
   readonly authenticator?: Pick<Authenticator, 'authenticate'> | undefined;
   /** When the tokens and certificates expire. */

@@ -15,7 +15,7 @@ export interface Accepted {
 }
 
 /** The result for a module that failed the check, with a few lines of explanation. */
-export interface Refused {
+export interface FailedCheck {
   readonly refused: string;
 }
 
@@ -27,7 +27,7 @@ const GENERATED_ADVICE =
   'One of these values was generated from parts of the samples. If no client would store it, make merge throw on it.';
 
 /** Tests the merge laws on the samples and on values generated from them. */
-export function check(merge: Merge, samples: Samples): Accepted | Refused {
+export function check(merge: Merge, samples: Samples): Accepted | FailedCheck {
   try {
     return tryAll(merge, samples);
   } catch (error) {
@@ -36,7 +36,7 @@ export function check(merge: Merge, samples: Samples): Accepted | Refused {
   }
 }
 
-function tryAll(merge: Merge, samples: Samples): Accepted | Refused {
+function tryAll(merge: Merge, samples: Samples): Accepted | FailedCheck {
   const given = distinct(samples.map(storedSample));
   if (given.length < 2) return { refused: 'samples are all the same: they cannot show how merge behaves.' };
   const trial = new Trial(merge);

@@ -1,4 +1,4 @@
-import { type Term, termText } from './laws.ts';
+import { type MergeTerm, termText } from './laws.ts';
 import type { StoredValue } from './stored.ts';
 
 /** Enough for a value with a few fields. A longer result is shown from just before the first difference. */
@@ -9,7 +9,7 @@ const CHARS_BEFORE = 40;
 export function counterExample(
   title: string,
   values: readonly StoredValue[],
-  results: readonly (readonly [Term, StoredValue])[],
+  results: readonly (readonly [MergeTerm, StoredValue])[],
 ): string {
   const inputs = values.map((value, index) => `  ${'abc'.charAt(index)} = ${excerpt(readable(value), 0)}`);
   const texts = results.map(([, result]) => readable(result));

@@ -3,7 +3,7 @@
  * converge only if merge is commutative, associative and idempotent. Each law is a list of terms that must
  * give the same bytes. An array stands for a merge of its elements.
  */
-export type Term = 'a' | 'b' | 'c' | readonly Term[];
+export type MergeTerm = 'a' | 'b' | 'c' | readonly MergeTerm[];
 
 export interface Law {
   /** As in "merge is not ...". */
@@ -12,7 +12,7 @@ export interface Law {
   readonly symptom: string;
   /** The number of distinct values in its terms. */
   readonly values: 1 | 2 | 3;
-  readonly equalTerms: readonly [Term, ...Term[]];
+  readonly equalTerms: readonly [MergeTerm, ...MergeTerm[]];
 }
 
 const stable = { name: 'stable', symptom: 'merging a result again changes it' };
@@ -24,8 +24,8 @@ const associative = {
 };
 
 const [a, b, c] = ['a', 'b', 'c'] as const;
-const ab: Term = [a, b];
-const abc: Term = [a, b, c];
+const ab: MergeTerm = [a, b];
+const abc: MergeTerm = [a, b, c];
 
 export const LAWS: readonly Law[] = [
   { ...stable, values: 1, equalTerms: [[a], [[a]]] },
@@ -38,6 +38,6 @@ export const LAWS: readonly Law[] = [
 ];
 
 /** Formats a term as code: `merge([a, merge([b, c])])`. */
-export function termText(term: Term): string {
+export function termText(term: MergeTerm): string {
   return typeof term === 'string' ? term : `merge([${term.map(termText).join(', ')}])`;
 }

@@ -1,10 +1,10 @@
 import { Worker } from 'node:worker_threads';
-import { type Accepted, type Refused, check } from './check.ts';
+import { type Accepted, type FailedCheck, check } from './check.ts';
 import type { Merge } from './contract.ts';
 import { errorText } from './error-text.ts';
 import { loadAsEsModules } from './es-modules.ts';
 import { RESULT_BYTES_MAX } from './limits.ts';
-import type { MergeResponse, MergeRequest, Message } from './messages.ts';
+import type { MergeResponse, ModuleRequest, ModuleMessage } from './messages.ts';
 import { mergeStored } from './stored.ts';
 
 /** The entry point of a module's process: loads the module, checks it, and then serves merge requests. */
@@ -26,10 +26,10 @@ new Worker(WATCH, { eval: true }).unref();
 // An async merge has already failed by returning a promise, so a later rejection is irrelevant.
 process.on('unhandledRejection', () => undefined);
 
-process.on('message', (request: MergeRequest) => sendToParent(handleMerge(request)));
+process.on('message', (request: ModuleRequest) => sendToParent(handleMerge(request)));
 sendToParent(await load());
 
-async function load(): Promise<Accepted | Refused> {
+async function load(): Promise<Accepted | FailedCheck> {
   try {
     loadAsEsModules();
     const loaded = (await import(url)) as Readonly<Record<string, unknown>>;
@@ -44,7 +44,7 @@ async function load(): Promise<Accepted | Refused> {
   }
 }
 
-function handleMerge({ siblings, place }: MergeRequest): MergeResponse {
+function handleMerge({ siblings, place }: ModuleRequest): MergeResponse {
   try {
     const { value } = mergeStored(merge as Merge, siblings, place);
     return value.length > RESULT_BYTES_MAX ? 'too_large' : value;
@@ -53,6 +53,6 @@ function handleMerge({ siblings, place }: MergeRequest): MergeResponse {
   }
 }
 
-function sendToParent(message: Message): void {
+function sendToParent(message: ModuleMessage): void {
   send?.(message);
 }

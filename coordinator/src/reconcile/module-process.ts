@@ -1,13 +1,13 @@
 import { type ChildProcess, fork } from 'node:child_process';
 import { fileURLToPath, pathToFileURL } from 'node:url';
-import type { Accepted, Refused } from './check.ts';
+import type { Accepted, FailedCheck } from './check.ts';
 import { HEAP_MIB_MAX, LIMITS, type Limits } from './limits.ts';
-import type { MergeResponse, MergeRequest } from './messages.ts';
+import type { MergeResponse, ModuleRequest } from './messages.ts';
 
 const MAIN = fileURLToPath(new URL('./module-main.ts', import.meta.url));
 
 /** Why the process sent no response. */
-export type NoResponse = 'timed_out' | 'died';
+export type ModuleSilence = 'timed_out' | 'died';
 
 /**
  * The parent's handle on a module's process. A process that hangs is killed, and a handle is never reused
@@ -60,8 +60,8 @@ export class ModuleProcess {
    * Waits for the result of the check. Call it once, before any merge. The process of a refused module is
    * ended.
    */
-  async load(): Promise<Accepted | Refused> {
-    const verdict = await this.next<Accepted | Refused>(this.limits.loadMs);
+  async load(): Promise<Accepted | FailedCheck> {
+    const verdict = await this.next<Accepted | FailedCheck>(this.limits.loadMs);
     if (verdict === 'died') return { refused: `${await this.ended}.` };
     if (verdict === 'timed_out') {
       const seconds = this.limits.loadMs / 1000;
@@ -75,7 +75,7 @@ export class ModuleProcess {
   }
 
   /** Runs one merge; calls must not overlap. After `timed_out` or `died`, the process has ended. */
-  async merge(request: MergeRequest): Promise<MergeResponse | NoResponse> {
+  async merge(request: ModuleRequest): Promise<MergeResponse | ModuleSilence> {
     // A failed send needs no handling: the exit of the process reports it.
     this.child.send(request, () => undefined);
     return await this.next<MergeResponse>(this.limits.mergeMs);
@@ -88,10 +88,10 @@ export class ModuleProcess {
     await this.ended;
   }
 
-  private async next<T>(withinMs: number): Promise<T | NoResponse> {
+  private async next<T>(withinMs: number): Promise<T | ModuleSilence> {
     if (this.state === 'ended') return 'died';
-    const { promise, resolve } = Promise.withResolvers<T | NoResponse>();
-    this.listener = (message) => resolve(message as T | NoResponse);
+    const { promise, resolve } = Promise.withResolvers<T | ModuleSilence>();
+    this.listener = (message) => resolve(message as T | ModuleSilence);
     // If the parent itself was stalled, the response may be waiting unread. I/O runs before immediates, so
     // the response wins.
     const timer = setTimeout(() => setImmediate(() => resolve('timed_out')), withinMs);
@@ -109,7 +109,7 @@ function reasonOf(code: number | null, signal: string | null): string {
 }
 
 /** Checks the module in a file exactly as a coordinator would. */
-export async function checkFile(file: string): Promise<Accepted | Refused> {
+export async function checkFile(file: string): Promise<Accepted | FailedCheck> {
   const module = new ModuleProcess(file, LIMITS);
   const verdict = await module.load();
   await module.end();

@@ -1,9 +1,9 @@
 import { setTimeout as sleep } from 'node:timers/promises';
-import type { Refused } from './check.ts';
+import type { FailedCheck } from './check.ts';
 import type { Place } from './contract.ts';
 import { type Limits, SIBLINGS_BYTES_MAX, WAITING_MAX } from './limits.ts';
 import type { MergeResponse } from './messages.ts';
-import { ModuleProcess, type NoResponse } from './module-process.ts';
+import { ModuleProcess, type ModuleSilence } from './module-process.ts';
 import type { StoredValue } from './stored.ts';
 
 /** Runs one module: keeps a process for it, queues its merges, and restarts the process when it ends. */
@@ -17,7 +17,7 @@ export class Reconciler {
   /** Resolves when the last queued merge is done. */
   private queueTail: Promise<unknown> = Promise.resolve();
 
-  static async load(file: string, limits: Limits): Promise<Reconciler | Refused> {
+  static async load(file: string, limits: Limits): Promise<Reconciler | FailedCheck> {
     const process = new ModuleProcess(file, limits);
     const verdict = await process.load();
     return 'refused' in verdict ? verdict : new Reconciler(file, limits, process);
@@ -30,7 +30,10 @@ export class Reconciler {
     this.running = this.keepRunning();
   }
 
-  async merge(siblings: readonly StoredValue[], place: Place): Promise<MergeResponse | NoResponse | 'busy'> {
+  async merge(
+    siblings: readonly StoredValue[],
+    place: Place,
+  ): Promise<MergeResponse | ModuleSilence | 'busy'> {
     if (siblings.reduce((sum, { value }) => sum + value.length, 0) > SIBLINGS_BYTES_MAX) return 'too_large';
     if (!this.process.isReady || this.waiting === WAITING_MAX) return 'busy';
     this.waiting++;

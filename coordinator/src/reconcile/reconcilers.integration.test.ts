@@ -4,7 +4,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterEach, expect, it, vi } from 'vitest';
 import { LIMITS, type Limits, WAITING_MAX } from './limits.ts';
-import { type Failure, Reconcilers } from './reconcilers.ts';
+import { type MergeFailure, Reconcilers } from './reconcilers.ts';
 
 /** These tests use real child processes, to show that a module's faults stay in its own process. */
 const opened: (() => Promise<void>)[] = [];
@@ -44,7 +44,7 @@ const PLACE = { bucket: 'carts', key: '17' };
 async function merged(reconcilers: Reconcilers, name: string, ...texts: string[]): Promise<string> {
   const siblings = texts.map((text) => ({ value: Buffer.from(text), contentType: 'text/plain' }));
   const result = await reconcilers.merge(name, siblings, PLACE);
-  return typeof result === 'string' ? `(${result satisfies Failure})` : Buffer.from(result).toString();
+  return typeof result === 'string' ? `(${result satisfies MergeFailure})` : Buffer.from(result).toString();
 }
 
 it('modules load in a CommonJS project, whether they use export or exports', async () => {

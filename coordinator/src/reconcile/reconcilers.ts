@@ -16,7 +16,7 @@ import type { StoredValue } from './stored.ts';
  * - `busy`: the process is restarting, or its queue is full or too slow;
  * - `unknown`: there is no module of that name, or it was refused.
  */
-export type Failure = 'threw' | 'timed_out' | 'too_large' | 'busy' | 'unknown' | 'died';
+export type MergeFailure = 'threw' | 'timed_out' | 'too_large' | 'busy' | 'unknown' | 'died';
 
 export interface RefusedModule {
   readonly name: string;
@@ -66,7 +66,11 @@ export class Reconcilers {
    * Returns the merged value, to be stored with the {@link mergedType} of the siblings. It never rejects, and
    * takes at most twice the merge time limit: once in the queue and once to run.
    */
-  async merge(name: string, siblings: readonly StoredValue[], place: Place): Promise<Uint8Array | Failure> {
+  async merge(
+    name: string,
+    siblings: readonly StoredValue[],
+    place: Place,
+  ): Promise<Uint8Array | MergeFailure> {
     return (await this.byName.get(name)?.merge(siblings, place)) ?? 'unknown';
   }
 

@@ -1,7 +1,7 @@
 import type { Merge } from './contract.ts';
 import { counterExample } from './counter-example.ts';
 import { errorText } from './error-text.ts';
-import { LAWS, type Term, termText } from './laws.ts';
+import { LAWS, type MergeTerm, termText } from './laws.ts';
 import { type StoredValue, mergeStored } from './stored.ts';
 
 /** Thrown when merge violates a law or throws. The message is the counter-example. */
@@ -45,7 +45,7 @@ export class Trial {
     }
   }
 
-  expectSameResult(term: Term, values: readonly StoredValue[], before: StoredValue): void {
+  expectSameResult(term: MergeTerm, values: readonly StoredValue[], before: StoredValue): void {
     const after = this.result(term, values);
     if (isSame(before, after)) return;
     const title = 'merge is not deterministic: the same siblings gave a different result later.';
@@ -53,7 +53,7 @@ export class Trial {
     throw new MergeViolation('law', counterExample(title, values, results));
   }
 
-  result(term: Term, values: readonly StoredValue[]): StoredValue {
+  result(term: MergeTerm, values: readonly StoredValue[]): StoredValue {
     if (typeof term === 'string') return values['abc'.indexOf(term)] as StoredValue;
     const siblings = term.map((each) => this.result(each, values));
     this.merges++;

@@ -10,7 +10,7 @@ import { TTL_SECONDS_MAX } from '@circlet/shared/protocol/limits.ts';
 import type * as z from 'zod';
 import { RIGHTS } from '../../auth/principal.ts';
 import type { Buckets } from '../../service/buckets/buckets.ts';
-import type { Reconcilers } from '../../service/buckets/reconcile.ts';
+import type { ReconcilerPort } from '../../service/buckets/reconcile.ts';
 import { type BucketEntry, propertiesOf, withoutNulls } from '../../service/buckets/registry.ts';
 import type { HttpRequest } from '../request.ts';
 import { isoTimeOf } from '../parse/http-date.ts';
@@ -22,7 +22,7 @@ import { uncachedReply, type Reply } from '../reply.ts';
 
 export interface BucketPropertiesOptions {
   readonly buckets: Buckets;
-  readonly reconcilers: Reconcilers;
+  readonly reconcilers: ReconcilerPort;
   readonly limits: HttpLimits;
   /** Returns the current N. */
   readonly replicas: () => number;

@@ -1,6 +1,6 @@
 import { randomBytes } from 'node:crypto';
 import { describe, expect, it } from 'vitest';
-import type { Reconcilers } from '../../service/buckets/reconcile.ts';
+import type { ReconcilerPort } from '../../service/buckets/reconcile.ts';
 import { CLOCK_OFF_MS_MAX } from '../../service/buckets/wall-clock.ts';
 import { context, EPOCH_MS, etag, problemOfResponse, type TestApp, testApp } from '../../../testing/app.ts';
 import { NODES, nodeReport } from '../../../testing/memory-port.ts';
@@ -540,7 +540,7 @@ describe('last-write-wins buckets', () => {
 });
 
 describe('buckets with a reconciler', () => {
-  const longest: Reconcilers = {
+  const longest: ReconcilerPort = {
     names: ['longest', 'broken'],
     get: (name) => (_, parts) =>
       name === 'broken' ? undefined : parts.toSorted((a, b) => b.value.length - a.value.length)[0],

@@ -10,7 +10,7 @@ import { type Problem, Refused } from '../problems.ts';
 import { NO_QUORUM_DEFAULTS, type QuorumDefaults } from './quorum-defaults.ts';
 import { withEntry } from './registry-room.ts';
 import { type RegistryRead, StoredRegistry, type StoredRegistryOptions } from './stored-registry.ts';
-import { MISSING_RECONCILER, type Reconcilers, type Resolution } from './reconcile.ts';
+import { MISSING_RECONCILER, type ReconcilerPort, type Resolution } from './reconcile.ts';
 import {
   EMPTY_REGISTRY,
   type BucketChange,
@@ -74,7 +74,7 @@ export type BucketReader = Pick<Buckets, 'readAll'>;
 
 export interface BucketsOptions extends StoredRegistryOptions {
   readonly port: Pick<CoordinatorPort, 'cluster'>;
-  readonly reconcilers: Reconcilers;
+  readonly reconcilers: ReconcilerPort;
   readonly monotonicMs: () => number;
   /** Milliseconds since the Unix epoch. Undefined while the time is not known. */
   readonly nowMs: () => number | undefined;

@@ -4,10 +4,10 @@ import { type FullKey, splitKey } from '@circlet/shared/ring/key.ts';
 import { Reconcilers as Loaded } from '../../reconcile/reconcilers.ts';
 import { mergedType } from '../../reconcile/stored.ts';
 import type { Part } from '../part.ts';
-import { NO_RECONCILERS, type Reconcile, type Reconcilers, type Unmerged } from './reconcile.ts';
+import { NO_RECONCILERS, type Reconcile, type ReconcilerPort, type Unmerged } from './reconcile.ts';
 
 /** The reconciler modules loaded from `--reconcilers`. */
-export interface Modules extends Reconcilers {
+export interface Modules extends ReconcilerPort {
   close(): Promise<void>;
 }
 

@@ -1,10 +1,10 @@
 import type { LAST_WRITE_WINS } from '@circlet/shared/api/codes.ts';
-import type { Failure } from '../../reconcile/reconcilers.ts';
+import type { MergeFailure } from '../../reconcile/reconcilers.ts';
 import type { FullKey } from '@circlet/shared/ring/key.ts';
 import type { Part } from '../part.ts';
 
 /** Why a reconciler did not merge the siblings. */
-export type Unmerged = Failure;
+export type Unmerged = MergeFailure;
 
 /** Merges siblings into one value, or returns the reason why it cannot. A value always wins over a concurrent delete. */
 export type Reconcile = (
@@ -19,10 +19,10 @@ export const MISSING_RECONCILER: Reconcile = () => 'unknown';
 export type Resolution = Reconcile | typeof LAST_WRITE_WINS;
 
 /** The reconcilers that this coordinator has loaded. */
-export interface Reconcilers {
+export interface ReconcilerPort {
   readonly names: readonly string[];
   /** Returns undefined if there is no reconciler of this name. Clients then get the siblings. */
   get(name: string): Reconcile | undefined;
 }
 
-export const NO_RECONCILERS: Reconcilers = { names: [], get: () => undefined };
+export const NO_RECONCILERS: ReconcilerPort = { names: [], get: () => undefined };
