@@ -1,4 +1,4 @@
-import { randomInt } from 'node:crypto';
+import { seedOrNew } from '@circlet/shared/testing/cases.ts';
 import { startLocalCluster } from '@circlet/cluster/testing/local-cluster.ts';
 import { type ShortFault, ShortFaults } from '@circlet/cluster/testing/short-faults.ts';
 import { Prng } from '@circlet/shared/prng.ts';
@@ -88,7 +88,7 @@ it.each([
         .toBe(true);
     const { nats, coordinators, storage: nodes } = cluster.layout;
     const names = (failing === 'NATS' ? nats : [...nats, ...coordinators, ...nodes]).map(({ name }) => name);
-    const seed = randomInt(2 ** 31);
+    const seed = seedOrNew(1);
     const faults = new ShortFaults(cluster.supervisor, { names, atOnceMax: 3, seed });
     const isOver = (): boolean =>
       faults.history.filter(isShort).length >= SHORT_FAULTS ||

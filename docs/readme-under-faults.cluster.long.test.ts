@@ -1,3 +1,4 @@
+import { seedOrNew } from '@circlet/shared/testing/cases.ts';
 import { mkdirSync, readdirSync, readFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import { sendControl } from '@circlet/cluster/control.ts';
@@ -56,7 +57,7 @@ it('the README and "Try a failure" stay true while NATS stalls and restarts', {
   const faults = new ShortFaults(processes, {
     names: ['nats-0'],
     stallMsMax: 3_000,
-    seed: Date.now() % 2 ** 31,
+    seed: seedOrNew(1),
   });
   try {
     // Each round has its own keys, because the README begins with an empty cluster.

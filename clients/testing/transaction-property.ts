@@ -1,5 +1,5 @@
 import { Prng } from '@circlet/shared/prng.ts';
-import { newSeeds, seeds } from '@circlet/shared/testing/cases.ts';
+import { furtherSeeds, seeds } from '@circlet/shared/testing/cases.ts';
 import type { Circlet } from 'circlet/client';
 import { expect } from 'vitest';
 import type { Stage } from './scenarios.ts';
@@ -13,7 +13,7 @@ const BUCKET_TTL = 7000;
 export async function expectModel({ call, direct, bucket, proxy }: Stage): Promise<void> {
   const expiring = `${bucket} expiring`;
   await direct.raw.setBucket(expiring, { ttlSeconds: BUCKET_TTL });
-  for (const seed of [...seeds(200), ...newSeeds(50)]) {
+  for (const seed of [...seeds(200), ...furtherSeeds(50)]) {
     const random = new Prng(seed);
     const [hasTtl, isTransact, mayFail] = [random.next() < 0.5, random.next() < 0.5, random.next() < 0.25];
     const { before, steps, items, refusals } = drawCase(random, hasTtl ? BUCKET_TTL : 0, isTransact, mayFail);

@@ -7,7 +7,7 @@
 import { assert, must } from '@circlet/shared/assert.ts';
 import { Prng } from '@circlet/shared/prng.ts';
 import { restoredDiskId } from '@circlet/shared/ring/founding.ts';
-import { newSeeds } from '@circlet/shared/testing/cases.ts';
+import { furtherSeeds } from '@circlet/shared/testing/cases.ts';
 import { expect, it, onTestFinished, vi } from 'vitest';
 import { ModelCluster, NODES } from '../../testing/backup-model/cluster.ts';
 import { ModelLocation, type Written } from '../../testing/backup-model/location.ts';
@@ -277,7 +277,7 @@ it('clusters that share a backup location for months keep, list and restore only
 }, async () => {
   onTestFinished(() => void vi.useRealTimers());
   const reached = new Set<string>();
-  for (const seed of [...PINNED_SEEDS, ...newSeeds(4)]) {
+  for (const seed of [...PINNED_SEEDS, ...furtherSeeds(4)]) {
     vi.useFakeTimers({ toFake: ['Date', 'performance', 'setTimeout'], now: Date.UTC(2027, 0) });
     await new Months(seed, reached).run().catch((cause: unknown) => {
       throw new Error(`seed ${seed} failed at ${new Date().toISOString()}`, { cause });

@@ -1,4 +1,4 @@
-import { newSeeds } from '@circlet/shared/testing/cases.ts';
+import { furtherSeeds } from '@circlet/shared/testing/cases.ts';
 import { describe, expect, it } from 'vitest';
 import { drawTrial, runTrial, type Trial } from './trial.ts';
 
@@ -39,7 +39,7 @@ const HARD_TRIALS: Readonly<Record<string, Trial>> = {
   },
 };
 
-const SEEDS = [4, 18, 24, 657138044, 639616732, ...newSeeds(40)];
+const SEEDS = [4, 18, 24, 657138044, 639616732, ...furtherSeeds(40)];
 
 /** Coordinators block each other's transactions on a popular key, so they clear the calls of 10 s more slowly. */
 const isContended = ({ kinds, coordinators, seconds }: Trial) =>
