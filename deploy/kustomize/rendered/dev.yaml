@@ -450,7 +450,7 @@ spec:
             name: circlet-defaults-t2bt2chdkh
         - configMapRef:
             name: circlet-fc64ggd62m
-        image: circlet-coordinator:0.6.0
+        image: circlet-coordinator:0.7.0
         lifecycle:
           preStop:
             sleep:
@@ -815,7 +815,7 @@ spec:
             name: circlet-defaults-t2bt2chdkh
         - configMapRef:
             name: circlet-fc64ggd62m
-        image: circlet-storage:0.6.0
+        image: circlet-storage:0.7.0
         lifecycle:
           preStop:
             exec:

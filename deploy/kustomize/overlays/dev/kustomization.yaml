@@ -11,9 +11,9 @@ components:
   - ../../components/jaeger
 images:
   - name: circlet-coordinator
-    newTag: 0.6.0
+    newTag: 0.7.0
   - name: circlet-storage
-    newTag: 0.6.0
+    newTag: 0.7.0
 secretGenerator:
   - name: circlet-cluster
     files: [secrets=secrets/cluster]

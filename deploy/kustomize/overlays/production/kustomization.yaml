@@ -26,10 +26,10 @@ components:
 images:
   - name: circlet-coordinator
     newName: registry.example.org/circlet-coordinator
-    newTag: 0.6.0
+    newTag: 0.7.0
   - name: circlet-storage
     newName: registry.example.org/circlet-storage
-    newTag: 0.6.0
+    newTag: 0.7.0
 secretGenerator:
   - name: circlet-cluster
     files: [secrets=secrets/cluster]
