@@ -174,7 +174,13 @@ export class Finale {
     // Two exchanges with each peer, plus slack for transfers in flight.
     const exchangesMs = 2 * story.world.storage.length * everyMs + 20_000;
     const roundsMs = exchangesMs + bytesMs;
-    if (!this.poll(areEqual, roundsMs))
+    // After a reap round, owners drop the old ids of a busy row from each write, until the writes in flight have ended.
+    // One that has restarted since keeps them, so the rows can differ in those ids for that long.
+    const haveSameWrites = () => keys.every(({ key }) => this.hasSameWrites(key));
+    const isConverged =
+      this.poll(areEqual, roundsMs) ||
+      (reapEveryMs !== undefined && haveSameWrites() && this.poll(areEqual, IN_FLIGHT_MS_MAX));
+    if (!isConverged)
       blame('I3', `owners still differ ${roundsMs} ms after all faults, despite anti-entropy`);
     const equalMs = story.world.nowMs;
     // A single replica has no peer to be repaired from.
@@ -339,6 +345,14 @@ export class Finale {
   /** Compares digests, because this is polled often and rows can have megabytes. */
   private isEqual(key: PlanKey['key']): boolean {
     return new Set(this.rows(key).map((row) => row?.digest)).size <= 1;
+  }
+
+  private hasSameWrites(key: PlanKey['key']): boolean {
+    const writes = this.rows(key).map((row) => [
+      row?.state.history,
+      row?.state.siblings.map(({ writeId }) => writeId),
+    ]);
+    return new Set(writes.map((each) => JSON.stringify(each))).size <= 1;
   }
 
   private areSameBytes(key: PlanKey['key']): boolean {

@@ -29,6 +29,7 @@ describe('selected seeds', () => {
     ['a holder of hints that is frozen during a move', 743_001_171],
     ['a commit that begins just before its deadline', 743_000_139],
     ['a node that is removed after its disk was rolled back', 744_000_677],
+    ['an owner of a busy row that restarts just after a reap round', 744_001_675],
   ] as const)('%s violates no invariant (seed %i)', { timeout: 120_000 }, ([, seed]) => {
     expect(runPlan(drawPlan(seed)).violations).toEqual([]);
   });
