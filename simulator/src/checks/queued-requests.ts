@@ -42,32 +42,9 @@ interface Link {
   readonly queuedMs: Record<ReadOrWrite, number>;
 }
 
-interface OpenTransaction {
-  readonly coordinator: string;
-  /** The owners of each of its keys. */
-  readonly owners: readonly string[];
-  readonly sentMs: number;
-  endMs: number;
-}
-
 /** Counts, from the frames on the bus, the reads and writes for which a coordinator is waiting at each node. */
 export class QueuedRequests {
   private readonly links = new PairMap<string, string, Link>();
-  private readonly transactions: OpenTransaction[] = [];
-
-  /** A window also counts the requests that admitted transactions have yet to send. Returns the function that ends it. */
-  onTransaction(
-    coordinator: string,
-    owners: readonly string[],
-    sentMs: number,
-    timeoutMs: number,
-  ): (nowMs: number) => void {
-    const transaction = { coordinator, owners, sentMs, endMs: sentMs + timeoutMs };
-    this.transactions.push(transaction);
-    return (nowMs) => {
-      transaction.endMs = nowMs;
-    };
-  }
 
   onRequest(id: number, work: ReadOrWrite, frame: Frame, nowMs: number): void {
     const { from, to } = frame;
@@ -89,14 +66,6 @@ export class QueuedRequests {
   hadQueue(coordinator: string, node: string, work: ReadOrWrite, sinceMs: number): boolean {
     const link = this.links.get(coordinator, node);
     return link !== undefined && (link.queuedMs[work] >= sinceMs || hasQueue(link, work, sinceMs));
-  }
-
-  /** Returns whether the transactions that were open at `atMs` had enough keys at the node to fill its window. */
-  hadTransactions(coordinator: string, node: string, atMs: number): boolean {
-    const open = this.transactions.filter(
-      (each) => each.coordinator === coordinator && each.sentMs <= atMs && atMs <= each.endMs,
-    );
-    return open.flatMap(({ owners }) => owners).filter((owner) => owner === node).length >= QUEUE_MIN;
   }
 }
 

@@ -125,16 +125,9 @@ export class Calls {
     if (owners.some((owner) => queued.hadQueue(coordinator, owner, work, sentMs)))
       return 'a queue at an owner';
     if (work === 'write' && !hasRoomForHints(plan.shape)) return 'little room for hints';
-    if (canFillWindow(plan)) return 'large values';
-    // A request with more time outlasts their first messages, which then show as a queue.
-    const isShortWrite = work === 'write' && request.quorum.timeoutMs < SHORT_TIMEOUT_MS;
-    const isBehindBurst =
-      isShortWrite && owners.some((owner) => queued.hadTransactions(coordinator, owner, sentMs));
-    return isBehindBurst ? 'a burst of transactions' : undefined;
+    return canFillWindow(plan) ? 'large values' : undefined;
   }
 }
-
-const SHORT_TIMEOUT_MS = 300;
 
 /**
  * Returns whether large values can fill the coordinator's limit. Those with lost messages hold it until

@@ -121,11 +121,8 @@ export class TransactionClients {
       `${name} through ${via} ${JSON.stringify(parts)}${lock ? ` with the token ${lock.ownership.token}` : ''}`,
     );
     const record = this.ticks.attempt(attempts, atMs);
-    const owners = commands.flatMap(({ key }) => this.options.watch.copies.ownersOf(key));
-    const end = this.options.queued.onTransaction(via, owners, sentMs, timeoutMs);
     this.calls.track<TransactionAnswer>({ kind: 'transaction', name, via, timeoutMs }, done, (finish) =>
       submit(world, via, commands, { writer, atMs, timeoutMs }, (result, reports) => {
-        end(world.nowMs);
         const answer = transactionAnswerOf(result, parts);
         const isLockLost = lock !== undefined && answer.kind === 'refused' && answer.index === parts.length;
         record(isLockLost ? { kind: 'none' } : answer);
