@@ -29,7 +29,8 @@ it.each([
 ])('%s keep their keys', (_, options, clients) => {
   const story = new Machines(options);
   const load = new MixedLoad(story, 100).loop(clients);
-  story.world.run(1_000);
+  // A load that begins at full strength changes some leads for about a second, until the timeouts have adapted.
+  story.world.run(1_500);
   const before = leadsChanged(story);
   story.world.run(1_500);
   expect(story.slowNodes()).toEqual([]);
