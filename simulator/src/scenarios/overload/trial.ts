@@ -22,6 +22,8 @@ export interface Trial {
 const RECOVERY_MS = 15_000;
 const PERIOD_MS = 3_000;
 const PEAK_CLIENTS = 32;
+/** The longest of only a few requests says little about the next ones. */
+const USUAL_REQUESTS = 300;
 /** Computing takes no time in the simulator, so each mix has a request that the disks limit. */
 const WRITES: readonly RequestKind[] = [
   'put',
@@ -77,7 +79,7 @@ export function runTrial(trial: Trial, withinMs = RECOVERY_MS): Recovery {
   const perSecond = peakRate(trial) / 2;
   const start = (timeoutMs: number): Load =>
     new Load(clusterOf(trial), trial.kinds, timeoutMs).arrive(perSecond);
-  const usualMs = start(5_000).observe(PERIOD_MS).longestMs;
+  const usualMs = start(5_000).observe(Math.max(PERIOD_MS, (1_000 * USUAL_REQUESTS) / perSecond)).longestMs;
   const timeoutMs = Math.max(trial.timeoutMs, 2 * usualMs);
   const load = start(timeoutMs);
   const before = load.observe(PERIOD_MS);
