@@ -84,6 +84,27 @@ describe('backup', () => {
     expect(result.stderr).toContain('not a complete cluster backup');
   });
 
+  test.each([
+    ['succeeds', clusterList([]), EXIT.ok],
+    ['fails for good', clusterList(), EXIT.failure],
+  ])(
+    'backup --all --require-complete repeats backups that missed each other, and %s',
+    async (_, last, code) => {
+      const before = backupList(node('a'), node('b'));
+      const attempt = [
+        clusterList(),
+        before,
+        respond(202, node('a')),
+        respond(202, node('b')),
+        backupList(done('a'), done('b')),
+      ];
+      proxy.next(before, ...attempt, clusterList(), ...attempt, last);
+      const result = await run('--all', '--require-complete');
+      expect(result).toMatchObject({ code, stderr: expect.stringContaining('Trying once more') });
+      expect(proxy.seen.filter(({ method }) => method === 'POST')).toHaveLength(4);
+    },
+  );
+
   const unlisted = respond(409, { code: 'backup_refused', status: 409, detail: 'The bucket is slow.' });
 
   test.each([

@@ -122,13 +122,42 @@ async function verify(location: string, { o }: Options): Promise<void> {
 async function make(client: AdminClient, options: Options, names: readonly string[]): Promise<void> {
   const isAll = options.all === true;
   const wanted = isAll ? (await explainingBackup(client.backups())).map(({ name }) => name) : names;
-  const before = isAll ? await earlierClusterBackups(client) : undefined;
   warnOnSignal(() =>
     sayError('interrupted. Backups that have started continue: "circlet backup" shows them.'),
   );
+  let attempt = await attemptBackup(client, wanted, isAll);
+  if (options.requireComplete === true && haveMissedEachOther(attempt)) {
+    say('The nodes did not back up together. Trying once more.');
+    attempt = await attemptBackup(client, wanted, isAll);
+  }
+  const { ended, made, isKnown } = attempt;
+  await show(options, ended, made);
+  const unsuccessful = ended.filter(({ outcome }) => outcome !== 'done');
+  if (unsuccessful.length > 0 && isKnown && made?.length === 0) sayWarning('no cluster backup was made.');
+  if (unsuccessful.length > 0) throw new Failure(unsuccessful.map(failureText).join(' '), EXIT.failure);
+  if (!isAll || made?.[0]?.complete === true) return;
+  const why = isKnown ? whyNotComplete(made?.[0]) : UNKNOWN;
+  if (options.requireComplete === true) throw new Failure(why, EXIT.failure);
+  if (made !== undefined) sayWarning(why);
+}
+
+interface Attempt {
+  readonly ended: readonly BackupResult[];
+  /** The new cluster backup, if there is one. Undefined if they were not listed. */
+  readonly made: readonly ClusterBackup[] | undefined;
+  /** Whether the cluster backups were listed both before and afterwards. */
+  readonly isKnown: boolean;
+}
+
+async function attemptBackup(
+  client: AdminClient,
+  names: readonly string[],
+  isAll: boolean,
+): Promise<Attempt> {
+  const before = isAll ? await earlierClusterBackups(client) : undefined;
   let reportedMs = performance.now();
   const ended = await explainingBackup(
-    makeBackups(client, wanted, (running) => {
+    makeBackups(client, names, (running) => {
       if (performance.now() - reportedMs < PROGRESS_EVERY_MS) return;
       reportedMs = performance.now();
       for (const { name, copied, of } of running)
@@ -140,15 +169,18 @@ async function make(client: AdminClient, options: Options, names: readonly strin
       (each) => each.name === name && (each.complete || each.degraded === true || each.torn === true),
     ) === false;
   const made = isAll ? (await clusterBackups(client, sayWarning))?.slice(-1).filter(isNew) : undefined;
-  await show(options, ended, made);
-  const unsuccessful = ended.filter(({ outcome }) => outcome !== 'done');
-  const isKnown = before !== undefined && made !== undefined;
-  if (unsuccessful.length > 0 && isKnown && made.length === 0) sayWarning('no cluster backup was made.');
-  if (unsuccessful.length > 0) throw new Failure(unsuccessful.map(failureText).join(' '), EXIT.failure);
-  if (!isAll || made?.[0]?.complete === true) return;
-  const why = isKnown ? whyNotComplete(made[0]) : UNKNOWN;
-  if (options.requireComplete === true) throw new Failure(why, EXIT.failure);
-  if (made !== undefined) sayWarning(why);
+  return { ended, made, isKnown: before !== undefined && made !== undefined };
+}
+
+/**
+ * A node that has begun a scheduled backup starts no second one. After a restore, each node begins one as soon as it is
+ * refilled, so their backups form no cluster backup.
+ */
+function haveMissedEachOther({ ended, made, isKnown }: Attempt): boolean {
+  const areAllDone = ended.every(({ outcome }) => outcome === 'done');
+  return (
+    isKnown && ended.length > 1 && areAllDone && made?.[0]?.complete !== true && made?.[0]?.torn !== true
+  );
 }
 
 function whyNotComplete(made: ClusterBackup | undefined): string {
