@@ -16,7 +16,7 @@ async function expectRunning(tag: string): Promise<void> {
   expect(new Set(own.map(({ image }) => image.split(':').at(-1)))).toEqual(new Set([tag]));
 }
 
-it(`a cluster upgrades from ${LAST_RELEASE}, and rolls back with the old manifests`, async () => {
+it(`a cluster upgrades from ${LAST_RELEASE}, and rolls back with the new manifests and then the old ones`, async () => {
   const folder = mkdtempSync(join(tmpdir(), 'circlet-upgrade-'));
   onTestFinished(() => rmSync(folder, { recursive: true }));
   const released = join(previousReleaseIn(folder, LAST_RELEASE), 'bin/circlet.mjs');
@@ -34,6 +34,8 @@ it(`a cluster upgrades from ${LAST_RELEASE}, and rolls back with the old manifes
     );
     await expectRunning(TAG);
     await kubectl('rollout status statefulset/nats');
+    await apply({ tag: LAST_RELEASE });
+    await expectRunning(LAST_RELEASE);
     rmSync(upstream, { recursive: true });
     cpSync(kept, upstream, { recursive: true });
     await apply({ tag: LAST_RELEASE });
