@@ -183,7 +183,11 @@ function warmUp(target: Target, workloads: readonly Workload[]): Promise<void> {
 }
 
 /** The CPU time includes the compaction of what the phase has written. */
-async function measureWithCompaction(target: Target, name: string, phase: Phase): Promise<PhaseResult> {
+export async function measureWithCompaction(
+  target: Target,
+  name: string,
+  phase: Phase,
+): Promise<PhaseResult> {
   const result = await measureAndPrint(`${target.name} ${name}`, target.servers, phase);
   const pids = Object.values(target.servers).flat();
   const beforeUs = cpuUs(pids);

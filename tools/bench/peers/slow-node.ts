@@ -8,6 +8,7 @@ import { Command } from 'commander';
 import { aboveZero } from '../runner/flags.ts';
 import { measureAll, poissonGapMs, sendUntil } from '../runner/load.ts';
 import { print, tablePrinter } from '../runner/report.ts';
+import { Samples } from '../runner/rounds.ts';
 import { quantile } from '../runner/statistics.ts';
 import { type StoreOptions, storesOf, withStoreOptions } from './stores.ts';
 import type { Target, Victim } from './target.ts';
@@ -16,6 +17,13 @@ type Options = StoreOptions & Record<'rate' | 'seconds' | 'warmUp' | 'rest', num
 type Requests = Readonly<Record<string, (client: number) => Promise<unknown>>>;
 /** Begins a fault, and returns the function that ends it. */
 type Fault = (victim: Victim) => Promise<() => unknown>;
+
+/** The slowest requests of one kind, in ms. */
+interface Tail {
+  readonly request: string;
+  readonly p90: number;
+  readonly p99: number;
+}
 
 const VALUE = randomBytes(256);
 /** Enough that slow responses hold up no other request. */
@@ -44,29 +52,41 @@ export const preset = withStoreOptions(new Command('bench:slow-node'))
     aboveZero,
     12,
   )
-  .action(async (options: Options) => {
-    print(
-      'The p90 / p99 in ms, from the moment at which the fault begins. Clients do not retry, and use a healthy member of etcd.',
-    );
-    const printRow = tablePrinter(52);
-    for (const start of storesOf(options, CONNECTIONS, 'load')) {
-      await using target = await start();
-      const requests = await warmUp(target, options);
-      const kinds = Map.groupBy(target.victims, ({ kind }) => kind);
-      for (const [turn, [fault, begin]] of Object.entries(FAULTS).entries())
-        for (const kind of ['node', 'follower', 'leader']) {
-          // The nodes take turns, because one that was slow has lost the lead of its atomic keys.
-          const candidates = kinds.get(kind) ?? [];
-          const victim = await candidates[turn % candidates.length]?.choose();
-          if (victim === undefined) continue;
-          const end = await begin(victim);
-          const row = await measureBeside(victim, requests, options).finally(end);
-          printRow({ fault: `${target.name}, ${kind} ${fault}`, ...row });
-          await target.untilHealthy();
-          if (target.cluster !== undefined) await setTimeout(1_000 * options.rest);
+  .action(async (options: Options) => void (await measureSlowNode(options)));
+
+/** Prints a row for each fault. The samples have names such as "etcd, leader killed, put p99". */
+export async function measureSlowNode(options: Options): Promise<Samples> {
+  print(
+    'The p90 / p99 in ms, from the moment at which the fault begins. Clients do not retry, and use a healthy member of etcd.',
+  );
+  const printRow = tablePrinter(52);
+  const samples = new Samples();
+  for (const start of storesOf(options, CONNECTIONS, 'load')) {
+    await using target = await start();
+    const requests = await warmUp(target, options);
+    const kinds = Map.groupBy(target.victims, ({ kind }) => kind);
+    for (const [turn, [fault, begin]] of Object.entries(FAULTS).entries())
+      for (const kind of ['node', 'follower', 'leader']) {
+        // The nodes take turns, because one that was slow has lost the lead of its atomic keys.
+        const candidates = kinds.get(kind) ?? [];
+        const victim = await candidates[turn % candidates.length]?.choose();
+        if (victim === undefined) continue;
+        const end = await begin(victim);
+        const { tails, failed } = await measureBeside(victim, requests, options).finally(end);
+        const name = `${target.name}, ${kind} ${fault}`;
+        const row: Record<string, string> = { fault: name };
+        for (const { request, p90, p99 } of tails) {
+          samples.addAll(`${name}, ${request}`, { p90, p99 });
+          row[request] = `${p90.toFixed(1)} / ${p99.toFixed(1)}`.padStart(17);
         }
-    }
-  });
+        samples.add(`${name}, failed`, failed);
+        printRow({ ...row, failed });
+        await target.untilHealthy();
+        if (target.cluster !== undefined) await setTimeout(1_000 * options.rest);
+      }
+  }
+  return samples;
+}
 
 async function warmUp(target: Target, options: Options): Promise<Requests> {
   const transactions = must(target.atomic?.transactions, `${target.name} has transactions`);
@@ -89,26 +109,20 @@ async function measureBeside(
   { otherClient }: Victim,
   requests: Requests,
   { rate, seconds }: Options,
-): Promise<Record<string, string | number>> {
+): Promise<{ readonly tails: readonly Tail[]; readonly failed: number }> {
   const kinds = Object.entries(requests);
   const end = setTimeout(1_000 * seconds);
   let failed = 0;
-  const cells = kinds.map(async ([kind, send]) => {
+  const tails = kinds.map(async ([request, send]) => {
     const arrivals = await sendUntil(
       end,
       () => poissonGapMs(rate / kinds.length),
       () => send(otherClient ?? randomInt(CONNECTIONS)).catch(() => failed++),
     );
     const latencies = arrivals.map(({ sentMs, doneMs }) => doneMs - sentMs);
-    return [
-      kind,
-      [0.9, 0.99]
-        .map((share) => quantile(latencies, share).toFixed(1))
-        .join(' / ')
-        .padStart(17),
-    ];
+    return { request, p90: quantile(latencies, 0.9), p99: quantile(latencies, 0.99) };
   });
-  return { ...Object.fromEntries(await Promise.all(cells)), failed };
+  return { tails: await Promise.all(tails), failed };
 }
 
 /** A preloaded library would not reach etcd, which makes its system calls itself. */

@@ -43,6 +43,8 @@ export function idleMsPerCore(): number {
 /** Returns the peak resident memory of the process. */
 export const peakMiB = (pid: number): number => statusMiB(pid, /^VmHWM:\s+(\d+)/m);
 export const residentMiB = (pid: number): number => statusMiB(pid, /^VmRSS:\s+(\d+)/m);
+/** The resident memory without mapped files, which processes of one program share. */
+export const anonymousMiB = (pid: number): number => statusMiB(pid, /^RssAnon:\s+(\d+)/m);
 
 function statusMiB(pid: number, field: RegExp): number {
   return Number(field.exec(readFileSync(`/proc/${pid}/status`, 'utf8'))?.[1]) / 1024;
