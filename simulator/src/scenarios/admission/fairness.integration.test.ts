@@ -60,7 +60,7 @@ describe('beside a flood that one slower node cannot follow', () => {
     expect(jobs.counts).toEqual({ ok: 4 * 12 });
   });
 
-  it('puts that need that node are served, although its window stays full', () => {
+  it("puts that need that node pass the flood's copies there, although its window stays full", () => {
     const story = clusterOf((node) => (node === 'n2' ? 200 : 2_000), 1);
     new Application(story, { bucket: 'busy' }).every(3, put);
     story.world.run(2_000);
@@ -69,6 +69,7 @@ describe('beside a flood that one slower node cannot follow', () => {
     for (let i = 0; i < 2; i++) quiet.send(putWith({ w: 3 }));
     story.world.run(2_500);
     expect(quiet.counts).toEqual({ ok: 2 });
+    expect(quiet.percentileMs(1)).toBeLessThan(1_000);
   });
 });
 
@@ -133,14 +134,14 @@ describe('beside a flood in another bucket', () => {
     expect({ ...busy.failures, overloaded: 0 }).toEqual({ overloaded: 0 });
   });
 
-  it('two clients, which are never alone, do not queue behind puts', () => {
+  it('six clients, which are not a quiet application, do not queue behind puts', () => {
     const story = cluster();
-    const pair = new Application(story, { bucket: 'pair' }).flood(2, put);
+    const few = new Application(story, { bucket: 'few' }).flood(6, put);
     new Application(story, { bucket: 'busy' }).flood(400, put);
     story.world.run(2_000);
-    pair.forget();
+    few.forget();
     story.world.run(2_000);
-    expect(pair.percentileMs(0.5)).toBeLessThan(150);
+    expect(few.percentileMs(0.5)).toBeLessThan(150);
   });
 
   it('the increments of two clients stay fast beside a lasting flood over 20 buckets', () => {
