@@ -38,7 +38,7 @@ const CONFLICTS = ['Conflict', 'AlreadyExists', 'NotFound'];
 
 /** Runs kubectl in its current context. Objects go through stdin, because other users can see the arguments. */
 export function kubectl(args: readonly string[], input?: object): string {
-  const { status, stdout, stderr, error } = spawnSync('kubectl', args, {
+  const { status, signal, stdout, stderr, error } = spawnSync('kubectl', args, {
     input: JSON.stringify(input),
     encoding: 'utf8',
     maxBuffer: 2 ** 28,
@@ -46,9 +46,11 @@ export function kubectl(args: readonly string[], input?: object): string {
   });
   if (status === 0) return stdout;
   // Without a process, there is no stderr.
-  const why = (stderr as string | null)?.trim().split('\n').at(-1) || error?.message;
-  const message = `"kubectl ${args.join(' ')}" failed: ${why?.replace(/[.?]$/, '')}.`;
-  const isConflict = CONFLICTS.some((reason) => why?.startsWith(`Error from server (${reason})`));
+  const why =
+    (stderr as string | null)?.trim().split('\n').at(-1) ||
+    (error?.message ?? `it ended with ${signal ?? status}`);
+  const message = `"kubectl ${args.join(' ')}" failed: ${why.replace(/[.?]$/, '')}.`;
+  const isConflict = CONFLICTS.some((reason) => why.startsWith(`Error from server (${reason})`));
   throw new (isConflict ? Conflict : Failure)(message, EXIT.failure);
 }
 
