@@ -124,7 +124,7 @@ it.each<[RegExp, Cluster]>([
   [/^unclear.*m1 is Ready/, { dead: [], members: { 1: { status: 'down' } } }],
   [/^unclear.*not count it as down/, { members: { 1: { status: 'alive' } } }],
   [/^refused.*no majority can/, { dead: [1, 2] }],
-  [/^refused.*m1, which is Ready/, { dead: [], members: { 1: { status: 'down' } }, machines: { 1: null } }],
+  [/^unclear.*m1, which is Ready/, { dead: [], members: { 1: { status: 'down' } }, machines: { 1: null } }],
   [
     /^refused.*delete pod storage-3$/,
     { size: 4, dead: [], members: { 1: { status: 'down' }, 3: null }, machines: { 1: null, 3: 'm1' } },

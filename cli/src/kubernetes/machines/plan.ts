@@ -73,9 +73,11 @@ export function planFor(situation: Situation, request: Request): Plan {
     ...targets.flatMap((target) => arrivalSteps(situation, target, size)),
   ];
   const givesUpDisks = steps.some(({ kind }) => kind === 'remove' || kind === 'discard');
-  const why =
-    dead.map((target) => refusalOf(situation, target, request)).find((each) => each !== undefined) ??
-    (givesUpDisks ? dangerOf(situation, dead, request) : undefined);
+  const obstacle = dead
+    .map((target) => obstacleTo(situation, target, request))
+    .find((each) => each !== undefined);
+  if (obstacle !== undefined) return obstacle;
+  const why = givesUpDisks ? dangerOf(situation, dead, request) : undefined;
   return why === undefined ? { kind: 'steps', steps } : { kind: 'refused', why };
 }
 
@@ -220,25 +222,31 @@ export function adviceOnTaint({ name, isReady }: Machine): string {
   return `The machine ${name} ${state} it is repaired, run "kubectl taint node ${name} ${OUT_OF_SERVICE}-"`;
 }
 
-function refusalOf(situation: Situation, target: Target, request: Request): string | undefined {
+function obstacleTo(situation: Situation, target: Target, request: Request): Plan | undefined {
   const { name, pod, claim } = target;
   const { namespace, members, pods, size } = situation;
+  const refused = (why: string): Plan => ({ kind: 'refused', why });
   if (!isUnremoved(target)) return undefined;
   if (ordinalOf(name) >= size)
     return request.shrink === true
       ? undefined
-      : `${name} was scaled away before it had left. Scale up until it is back, or give --shrink to remove it`;
+      : refused(
+          `${name} was scaled away before it had left. Scale up until it is back, or give --shrink to remove it`,
+        );
   if (claim === undefined || pod?.machine !== undefined) return undefined;
   const occupant = pods.find(
     (each) => claim.reach.includes(each.machine ?? '') && !namesOf(members).includes(each.name),
   );
   if (occupant !== undefined)
-    return `the volume of ${name} is intact, but ${occupant.name}, which is no member, has the machine that it needs. Run: kubectl -n ${namespace} delete pod ${occupant.name}`;
+    return refused(
+      `the volume of ${name} is intact, but ${occupant.name}, which is no member, has the machine that it needs. Run: kubectl -n ${namespace} delete pod ${occupant.name}`,
+    );
   if (!claim.isLocal || claim.reach.length === 0 || pod?.unschedulable === undefined) return undefined;
   const tainted = situation.machines.find((each) => each.isOutOfService && claim.reach.includes(each.name));
-  return tainted === undefined
-    ? `the volume of ${name} is on ${claim.reach.join(', ')}, which is Ready. To see what keeps the pod from it, run: kubectl -n ${namespace} describe pod ${name}`
-    : `the volume of ${name} is intact. ${adviceOnTaint(tainted)}`;
+  if (tainted !== undefined) return refused(`the volume of ${name} is intact. ${adviceOnTaint(tainted)}`);
+  // A pod that has just been given a new volume still counts as unschedulable until the scheduler has bound it.
+  const why = `the volume of ${name} is on ${claim.reach.join(', ')}, which is Ready. To see what keeps the pod from it, run: kubectl -n ${namespace} describe pod ${name}`;
+  return { kind: 'unclear', why };
 }
 
 /** Returns why the cluster cannot do without the dead members' disks. */
