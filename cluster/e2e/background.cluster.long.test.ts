@@ -228,9 +228,10 @@ it('a pod with a flipped bit in its WAL gets every row back', async () => {
   flipBit(walOf(SCRUBBED), 1_000);
   expect(rowsOf(SCRUBBED).length).toBeLessThan(before.length);
   await cluster.supervisor.start(SCRUBBED);
-  await until('every row is restored', async () => contentOf(rowsOf(SCRUBBED)).join() === before.join());
+  // The WAL can hold the previous test's MiB of values, whose repair takes 32 s at this cluster's rate.
+  await expect.poll(() => contentOf(rowsOf(SCRUBBED)), { timeout: 90_000 }).toEqual(before);
   await checkValues(url, keys);
-}, 60_000);
+}, 120_000);
 
 /** About twenty of these values fill a MiB. */
 const largeValue = (key: string) => key.padEnd(50_000, '.');
