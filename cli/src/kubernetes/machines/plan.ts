@@ -222,10 +222,11 @@ export function adviceOnTaint({ name, isReady }: Machine): string {
   return `The machine ${name} ${state} it is repaired, run "kubectl taint node ${name} ${OUT_OF_SERVICE}-"`;
 }
 
+const refused = (why: string): Plan => ({ kind: 'refused', why });
+
 function obstacleTo(situation: Situation, target: Target, request: Request): Plan | undefined {
   const { name, pod, claim } = target;
   const { namespace, members, pods, size } = situation;
-  const refused = (why: string): Plan => ({ kind: 'refused', why });
   if (!isUnremoved(target)) return undefined;
   if (ordinalOf(name) >= size)
     return request.shrink === true
