@@ -1,4 +1,5 @@
 import { type Grant, JWT_NAME_PREFIX, type Right, RIGHTS } from '@circlet/shared/api/rights.ts';
+import { ANONYMOUS_CALLER } from '../core/admission/tenant.ts';
 import { Refused } from '../service/problems.ts';
 
 export { type Grant, JWT_NAME_PREFIX, type Right, RIGHTS };
@@ -46,7 +47,7 @@ export class Principal {
 }
 
 /** The principal of every request when authentication is off (`--insecure-dev`). */
-export const ANONYMOUS = new Principal('anonymous', [{ buckets: ['*'], may: RIGHTS }]);
+export const ANONYMOUS = new Principal(ANONYMOUS_CALLER, [{ buckets: ['*'], may: RIGHTS }]);
 
 function covers(pattern: string, bucket: string): boolean {
   return pattern.endsWith('*') ? bucket.startsWith(pattern.slice(0, -1)) : pattern === bucket;

@@ -1,7 +1,7 @@
 import type { CoordinatorCycle } from '../cycle.ts';
 import type { Ticket } from './admission.ts';
 import type { Capacity } from './capacity.ts';
-import { isOfLockOwners, type Tenant } from './tenant.ts';
+import { ANONYMOUS_CALLER, isOfLockOwners, type Tenant } from './tenant.ts';
 
 /** So few that they make no queue, and that a flood over many buckets gains nothing. */
 const RUNNING_MAX = 8;
@@ -38,7 +38,7 @@ export class QuietTenants {
   tryPass(ticket: Ticket, weight: number): boolean {
     const { tenant } = ticket;
     const held = this.places.of(tenant);
-    if ((tenant.caller === '' ? held : this.places.ofCaller(tenant)) > PLACES_MAX)
+    if ((tenant.caller === ANONYMOUS_CALLER ? held : this.places.ofCaller(tenant)) > PLACES_MAX)
       this.recentlyBusy().now.add(applicationOf(tenant));
     if (weight > WEIGHT_MAX || held > ticket.places) return false;
     const { nowMs } = this.cycle;
@@ -81,4 +81,4 @@ export class QuietTenants {
 }
 
 /** Without tokens, only its bucket tells an application from another. */
-const applicationOf = ({ caller, bucket }: Tenant): string => caller || bucket;
+const applicationOf = ({ caller, bucket }: Tenant): string => (caller === ANONYMOUS_CALLER ? bucket : caller);

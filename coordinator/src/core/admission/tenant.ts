@@ -3,10 +3,12 @@ import type { FullKey } from '@circlet/shared/ring/key.ts';
 
 /** One caller's use of one bucket. Admission is fair between callers, and within a caller between its tenants. */
 export interface Tenant {
-  /** The name of a token. Without tokens, all requests have the same. */
+  /** The name of a token. Without tokens, it is {@link ANONYMOUS_CALLER}. */
   readonly caller: string;
   readonly bucket: string;
 }
+
+export const ANONYMOUS_CALLER = 'anonymous';
 
 /** The coordinator's own work. No token has this name. */
 export const INTERNAL_TENANT: Tenant = { caller: '\0', bucket: '' };
@@ -15,7 +17,7 @@ export const INTERNAL_TENANT: Tenant = { caller: '\0', bucket: '' };
 export function tenantOf(caller: string | undefined, key: FullKey): Tenant {
   const length = key[0] ?? 0;
   return {
-    caller: caller ?? '',
+    caller: caller ?? ANONYMOUS_CALLER,
     bucket: latin1(key, 1, key[length] === 0 ? Math.max(1, length) : 1 + length),
   };
 }
