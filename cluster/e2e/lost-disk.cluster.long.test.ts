@@ -19,7 +19,8 @@ let cluster: LocalCluster;
 let url: string;
 
 beforeAll(async () => {
-  cluster = await startLocalCluster({ storage: 3 });
+  // At this rate, the large refill outlasts many reports of its progress.
+  cluster = await startLocalCluster({ storage: 3, env: { CIRCLET_REPAIR_KIB_PER_SECOND: '512' } });
   url = cluster.urls[0] ?? '';
   await untilSucceeds('all three serve', () => clientAt(url).put('up', 'k', 'v', { w: 3 }));
   await putValues(url, KEYS);
@@ -120,7 +121,8 @@ it('the refill of a replica with 100,000 keys resumes after the replica or one o
   const first = await untilRefilledTo('storage-1', 1 / 3);
   await cluster.supervisor.kill('storage-1');
   await cluster.supervisor.start('storage-1');
-  const second = await untilRefilledTo('storage-1', 2 / 3);
+  // The coordinator can still show the killed process's last report.
+  const second = await untilRefilledTo('storage-1', Math.max(2 / 3, first.share));
   // After the restart the pod requests every range again, but receives only what it lacks. Starting over
   // would cost as many bytes per share as the first boot did. Resuming must save at least half of the first
   // boot's bytes, whenever the two samples were taken.
