@@ -81,6 +81,24 @@ function withNode<T>(use: (store: Store, events: string[]) => T): T {
   }
 }
 
+/**
+ * Commits in a table file of its own. The first call also salvages the store into one file. A fourth file would start a
+ * compaction, which drops outdated entries if it ends before the node has stopped.
+ */
+function commitToFile(write: (store: Store) => void): void {
+  withNode((store) => inTransaction(store, () => write(store)));
+}
+
+/** Commits, and leaves the store as a kill does, with that commit in its WAL. */
+function commitToWal(write: (store: Store) => void): void {
+  withNode((store) => {
+    inTransaction(store, () => write(store));
+    cpSync(dataDir, `${dataDir}-killed`, { recursive: true, filter: (each) => !each.endsWith('.reserve') });
+  });
+  rmSync(dataDir, { recursive: true });
+  renameSync(`${dataDir}-killed`, dataDir);
+}
+
 /** Runs a salvage that is killed after so many batches. */
 function interrupt(batches: number, log: (entry: LogEvent) => void = () => undefined): void {
   let left = batches;
@@ -131,15 +149,13 @@ it('unreadable hints raise an alarm', () => {
 
 it('a damaged block of delivered hints costs none of the newer hints between its keys', () => {
   const hintAt = (i: number) => at(2e12 + i, `hint ${i}`);
-  const session = (write: (store: Store) => void) =>
-    withNode((store) => inTransaction(store, () => write(store)));
   const [delivered, later] = [[0, 15_000], Array.from({ length: 14_999 }, (_, i) => i + 1)];
-  session((store) => delivered.forEach((i) => store.put('hints', hintAt(i), bytes(`<delivered ${i}>`))));
-  session((store) => {
+  commitToFile((store) => delivered.forEach((i) => store.put('hints', hintAt(i), bytes(`<delivered ${i}>`))));
+  commitToFile((store) => {
     for (const i of delivered) store.delete('hints', hintAt(i));
     for (const i of later) store.put('hints', hintAt(i), bytes('later'));
   });
-  session((store) => store.delete('hints', hintAt(7)));
+  commitToWal((store) => store.delete('hints', hintAt(7)));
   RocksDatabase.config({ blockCacheSize: 1 });
   expect(flipBitIn(dataDir, '<delivered 0>')).toBe(1);
   markDamage(path, 'again');
@@ -153,11 +169,8 @@ it('a damaged block of delivered hints costs none of the newer hints between its
 });
 
 it('a flipped bit in an outdated vote or commit costs nothing', () => {
-  const session = (write: (store: Store) => void) =>
-    withNode((store) => inTransaction(store, () => write(store)));
-  session((store) => store.writeMeta('called', bytes('first')));
-  session((store) => store.writeMeta('epoch_vote', bytes('<outdated>')));
-  session((store) => store.writeMeta('epoch_vote', bytes('promised')));
+  commitToFile((store) => store.writeMeta('epoch_vote', bytes('<outdated>')));
+  commitToFile((store) => store.writeMeta('epoch_vote', bytes('promised')));
   RocksDatabase.config({ blockCacheSize: 1 });
   expect(flipBitIn(dataDir, '<outdated>')).toBe(1);
   expect(withNode((store, events) => [corruptRowsIn(store), events.at(-1)])).toEqual([[], 'store_salvaged']);
