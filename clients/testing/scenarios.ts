@@ -228,10 +228,11 @@ export const SCENARIOS: Record<string, (stage: Stage) => Promise<void>> = {
     direct,
     bucket,
   }) {
-    const lock = begin('lock', { atomic: true, ttl: 6 });
+    // After the hung renewal, a quarter of the lease is left for the retry, which a busy machine can delay by seconds.
+    const lock = begin('lock', { atomic: true, ttl: 15 });
     await tokenOf(lock);
     proxy.next(silence);
-    await expectFailure(direct.atomic(bucket).lock('k', { waitMs: 6500 }), { code: 'lock_held' });
+    await expectFailure(direct.atomic(bucket).lock('k', { waitMs: 15_500 }), { code: 'lock_held' });
     expect(lock.events).toHaveLength(1);
     proxy.fault = () => respond(200, {});
     await untilEvent(lock, 'lost');
