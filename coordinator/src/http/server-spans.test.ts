@@ -35,13 +35,13 @@ const traced = ({ headers }: Response) => headers.get('circlet-traced');
 it('a failed request under an unsampled traceparent is the root of a trace, and is listed with it', async () => {
   const { put, spans, failures } = rig();
   const traceId = 'a'.repeat(32);
-  const response = await put('caf%C3%A9', { traceparent: `00-${traceId}-${'b'.repeat(16)}-00` });
+  const response = await put('z%C3%BCrich', { traceparent: `00-${traceId}-${'b'.repeat(16)}-00` });
   expect(traced(response)).toBe('true');
   expect(await response.json()).toMatchObject({ traceId, traced: true });
   expect(spans).toMatchObject([{ traceId, parentId: undefined, error: 'quorum_unavailable' }]);
-  expect(JSON.stringify(spans)).not.toContain('caf');
+  expect(JSON.stringify(spans)).not.toContain('rich');
   expect(await failures()).toMatchObject([
-    { code: 'quorum_unavailable', status: 503, bucket: 'café', count: 1, traceIds: [traceId] },
+    { code: 'quorum_unavailable', status: 503, bucket: 'zürich', count: 1, traceIds: [traceId] },
   ]);
 });
 
