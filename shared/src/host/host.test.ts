@@ -367,6 +367,20 @@ describe('a full inbox', () => {
     expect(rig.log.at(-2)).toBe('handle read');
   });
 
+  it.each([
+    { kind: 'treeRows', rows: [] },
+    { kind: 'treeNodes', hashes: [], readsInSlices: undefined },
+  ] as const)('a burst of $kind takes at most half of the inbox, so a read is still served', (fields) => {
+    const rig = new Rig().started();
+    const message = { vnode: 0, level: 1, index: 0, full: false, ...fields };
+    for (let i = 0; i < 5; i++) rig.arrive(...Array.from({ length: 4096 }, () => message));
+    rig.arrive(read(1));
+    rig.settle();
+    expect(rig.log.filter((line) => line === 'handle read')).toHaveLength(1);
+    expect(rig.log.filter((line) => line === `handle ${fields.kind}`)).toHaveLength(4096);
+    expect(new Set(rig.events())).toEqual(new Set(['repair_shed']));
+  });
+
   it('the inbox has a hard limit for all other messages too', () => {
     const rig = new Rig().started();
     for (let i = 0; i < 5; i++) rig.arrive(...Array.from({ length: 4096 }, (_, id) => heartbeat(id)));

@@ -15,6 +15,11 @@ const PUSHES_QUEUED_MAX = 2;
  */
 const INBOX_EVENTS_MAX = 8192;
 const INBOX_BYTES_MAX = 64 * 1024 * 1024;
+/**
+ * An owner that lacks many rows answers each message of a Merkle descent with up to sixteen, and needs no credit for them.
+ * During a short pause of this node, they would fill its inbox, and clients would get 429.
+ */
+const DESCENT_EVENTS_MAX = INBOX_EVENTS_MAX / 2;
 /** The refusal must reach the coordinator before it gives up on the lead, or the write's outcome is unknown. */
 const LEAD_WAIT_MS = 500;
 /** Bounds the queue of a replica that no client waits for. */
@@ -58,6 +63,8 @@ export class Shedding {
       if (backlog.isBehind && pushesIn(backlog) >= PUSHES_QUEUED_MAX)
         return { level: 'debug', event: 'repair_shed' };
     }
+    if (isDescent(message) && backlog.events.length >= DESCENT_EVENTS_MAX)
+      return { level: 'debug', event: 'repair_shed' };
     return backlog.events.length < 2 * INBOX_EVENTS_MAX ? undefined : badFrame('inbox full', from);
   }
 
@@ -86,6 +93,11 @@ export class Shedding {
 /** Returns whether a message carries rows that another owner sent unrequested. */
 function isPush(message: Message | undefined): boolean {
   return message?.kind === 'rowsResponse' && message.requestId === 0;
+}
+
+/** Returns whether a message narrows down a difference between two Merkle trees, which a later round would find again. */
+function isDescent({ kind }: Message): boolean {
+  return kind === 'treeNodes' || kind === 'treeRows';
 }
 
 function pushesIn({ events }: Backlog): number {
