@@ -381,6 +381,16 @@ describe('a full inbox', () => {
     expect(new Set(rig.events())).toEqual(new Set(['repair_shed']));
   });
 
+  it('a request for rows, which a refill or a repair may wait for, outlasts a burst of a Merkle descent', () => {
+    const rig = new Rig().started();
+    const descent = { kind: 'treeRows', vnode: 0, level: 1, index: 0, full: false, rows: [] } as const;
+    rig.arrive(...Array.from({ length: 4096 }, () => descent));
+    rig.arrive(descent, { kind: 'rowsRequest', id: 1, prefixes: [1] });
+    rig.settle();
+    expect(rig.events()).toEqual(['repair_shed']);
+    expect(rig.log).toContain('handle rowsRequest');
+  });
+
   it('the inbox has a hard limit for all other messages too', () => {
     const rig = new Rig().started();
     for (let i = 0; i < 5; i++) rig.arrive(...Array.from({ length: 4096 }, (_, id) => heartbeat(id)));

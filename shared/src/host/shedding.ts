@@ -16,8 +16,8 @@ const PUSHES_QUEUED_MAX = 2;
 const INBOX_EVENTS_MAX = 8192;
 const INBOX_BYTES_MAX = 64 * 1024 * 1024;
 /**
- * An owner that lacks many rows answers each message of a Merkle descent with up to sixteen, and needs no credit for them.
- * During a short pause of this node, they would fill its inbox, and clients would get 429.
+ * An owner that lacks many rows answers each `treeNodes` with up to sixteen `treeRows`, which need no credit. During a
+ * short pause of this node, they would fill its inbox, and clients would get 429.
  */
 const DESCENT_EVENTS_MAX = INBOX_EVENTS_MAX / 2;
 /** The refusal must reach the coordinator before it gives up on the lead, or the write's outcome is unknown. */
