@@ -1,9 +1,22 @@
 import { fromLatin1, latin1 } from '@circlet/shared/codec/bytes.ts';
+import type { HintPage, HintPull } from '@circlet/shared/protocol/node-node/hint.ts';
 import type { Ring } from '@circlet/shared/ring/topology.ts';
+import { STEADY_PASSES } from '@circlet/storage/core/hints/hint-passes.ts';
+import { PairMap } from '../world/pair-map.ts';
 import { type Copies, type StoredEntry, isCovered } from './copies.ts';
 import type { Losses } from './losses.ts';
 import { isPresent, isReplicaOf, slotsOf, targetSlotsOf } from './topologies.ts';
 import type { WatchOptions } from './watch-options.ts';
+
+/** A target's passes over the hints that one node holds for it, as the bus shows them. */
+interface Passes {
+  /** When the latest pass began. */
+  beganMs: number;
+  /** How many passes have reached their last page, and when the latest of those began. */
+  whole: number;
+  wholeSinceMs: number;
+  lastPageMs: number;
+}
 
 /**
  * Checks that a hint is deleted only when its targets have all of its writes (invariant 7), including targets
@@ -15,6 +28,8 @@ export class Hints {
   private readonly options: WatchOptions;
   /** When each hint last gained a target, by pod and key. */
   private readonly targetAddedMs = new Map<string, number>();
+  /** By holder and target. */
+  private readonly passes = new PairMap<string, string, Passes>();
 
   constructor(copies: Copies, losses: Losses, options: WatchOptions) {
     this.copies = copies;
@@ -41,6 +56,21 @@ export class Hints {
 
   onDeleted(pod: string, key: Uint8Array, before: StoredEntry | undefined): void {
     if (before !== undefined) this.checkDelivered(pod, key, before, 0);
+  }
+
+  onPull(holder: string, target: string, { after }: HintPull): void {
+    if (after.length > 0) return;
+    const beganMs = this.options.nowMs();
+    this.passes.set(holder, target, { ...(this.passes.get(holder, target) ?? NO_PASSES), beganMs });
+  }
+
+  onPage(holder: string, target: string, { more, next }: HintPage): void {
+    const passes = this.passes.get(holder, target);
+    if (passes === undefined) return;
+    passes.lastPageMs = this.options.nowMs();
+    if (more || next.length > 0) return;
+    passes.whole++;
+    passes.wholeSinceMs = passes.beganMs;
   }
 
   /** Checks that the nodes for which a hint is no longer held have all of its writes. */
@@ -76,26 +106,34 @@ export class Hints {
   /**
    * Checks a node's report, in this epoch, that it is ready for the next phase of a move. The node must hold
    * no hint for a future owner (rule 10), and a leaving node must hold no hint at all (rule 6). Targets
-   * gained after `sinceMs` are exempt, because the report may have been sent earlier.
+   * gained after `sinceMs` are exempt, because the report may have been sent earlier. So is a future owner
+   * that keeps up with its hints (rule 10), if its last whole pass began before it became this hint's target.
    */
   checkReadyReport(pod: string, epoch: number, sinceMs: number): void {
     const ring = this.copies.topologies.of(pod);
     if (ring?.topology.epoch !== epoch || ring.topology.move?.phase !== 'filling') return;
     const isLeaving = ring.member(pod)?.state === 'leaving';
     for (const [name, { hintSlots, covered }] of this.copies.diskOf(pod).hints) {
-      if ((this.targetAddedMs.get(`${pod}/${name}`) ?? Number.POSITIVE_INFINITY) > sinceMs) continue;
+      const addedMs = this.targetAddedMs.get(`${pod}/${name}`) ?? Number.POSITIVE_INFINITY;
+      if (addedMs > sinceMs) continue;
       if (isLeaving) this.options.blame('I7', `${pod} reported that it can leave, but holds a hint`);
       const lacks = (node: string | undefined): node is string =>
         node !== undefined && !ring.isRemoved(node) && !covered.includes(ring.member(node)?.disk ?? '');
+      const keepsUp = (node: string): boolean => {
+        const { lastPageMs, whole, wholeSinceMs } = this.passes.get(pod, node) ?? NO_PASSES;
+        return lastPageMs > sinceMs && whole >= STEADY_PASSES && wholeSinceMs < addedMs;
+      };
       const target = slotsOf(ring, fromLatin1(name))
         .filter((_, slot) => (hintSlots & (1 << slot)) !== 0)
         .map(({ transitionReplica }) => transitionReplica)
-        .find(lacks);
+        .find((node) => lacks(node) && !keepsUp(node));
       if (target !== undefined)
         this.options.blame('I10', `${pod} reported that ${target} can serve reads, but holds a hint for it`);
     }
   }
 }
+
+const NO_PASSES: Readonly<Passes> = { beganMs: 0, whole: 0, wholeSinceMs: 0, lastPageMs: 0 };
 
 function hasNewTarget(before: StoredEntry | undefined, { hintSlots, covered }: StoredEntry): boolean {
   return (

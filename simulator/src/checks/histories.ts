@@ -2,7 +2,12 @@ import { expiryOf } from '@circlet/shared/causality/ttl.ts';
 import { isAtomicKey } from '@circlet/shared/atomic/key.ts';
 import { pruneAtomic } from '@circlet/shared/atomic/prune.ts';
 import { RECEIPT_MS } from '@circlet/shared/atomic/receipts.ts';
-import { compact, isAmong, unionOfSorted } from '@circlet/shared/causality/superseded-ids.ts';
+import {
+  compact,
+  isAmong,
+  type SupersededIds,
+  unionOfSorted,
+} from '@circlet/shared/causality/superseded-ids.ts';
 import type { Dot } from '@circlet/shared/causality/dot.ts';
 import { prune } from '@circlet/shared/causality/prune.ts';
 import { covers, hasDot } from '@circlet/shared/causality/history.ts';
@@ -24,8 +29,8 @@ export class Histories {
   /** Whether a pod has an old or restored disk whose stale rows have not been removed yet. */
   private readonly hasStaleDisk: (pod: string) => boolean;
   private readonly options: WatchOptions;
-  /** Superseded ids that a reap round may remove even from rows that were written during the round. */
-  private readonly oldIds = new Set<string>();
+  /** By key, the superseded ids that a reap round may remove even from rows that were written during the round. */
+  private readonly oldIds = new Map<string, SupersededIds>();
 
   constructor(copies: Copies, hasStaleDisk: (pod: string) => boolean, options: WatchOptions) {
     this.copies = copies;
@@ -81,7 +86,7 @@ export class Histories {
    */
   private afterPruning(pod: string, at: Locator, { state, changedIn }: StoredEntry): KeyState | undefined {
     const reapEpoch = this.reapEpochAt(pod, at);
-    if (changedIn >= reapEpoch) return this.withoutOldIds(state, changedIn === reapEpoch);
+    if (changedIn >= reapEpoch) return this.withoutOldIds(at, state, changedIn === reapEpoch);
     const { expiredMs = 0 } = this.copies.topologies.of(pod)?.topology.reaped ?? {};
     if (isAtomicKey(this.options.keyAt(at.prefix) ?? at.key))
       return this.prunedAtomic(pod, state, reapEpoch, expiredMs);
@@ -113,11 +118,14 @@ export class Histories {
 
   /**
    * Prunes a row that was written during the round. It may lose only the ids that were already superseded in
-   * the previous round, even if a merge has brought them back.
+   * the previous round, even if a merge has brought them back. Such an id can return in another form: write 1
+   * by its own id, for example, after the round has removed the run 1-4.
    */
-  private withoutOldIds(state: KeyState, isFirst: boolean): KeyState {
-    if (isFirst) for (const id of state.pruned?.agedIds ?? []) this.oldIds.add(id);
-    const supersededIds = state.supersededIds.filter((id) => !this.oldIds.has(id));
+  private withoutOldIds({ key }: Locator, state: KeyState, isFirst: boolean): KeyState {
+    const aged = isFirst ? (state.pruned?.agedIds ?? []) : [];
+    const old = compact(unionOfSorted(this.oldIds.get(latin1(key)) ?? [], aged));
+    this.oldIds.set(latin1(key), old);
+    const supersededIds = state.supersededIds.filter((id) => !isWithin([id], old));
     return supersededIds.length === state.supersededIds.length ? state : { ...state, supersededIds };
   }
 

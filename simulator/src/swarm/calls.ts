@@ -11,6 +11,8 @@ import type { Tally } from './tally.ts';
 
 /** How long a client waits beyond the request's timeout before it gives up. */
 const GRACE_MS = 200;
+/** How long the requests that reached a frozen coordinator may delay later ones, once it runs again. */
+const BACKLOG_MS = 100;
 /** Failures that no run may produce: no state machine throws, and no key has that many superseded writes. */
 const IMPOSSIBLE_RESULTS = /^(?:internal|history_full)/;
 
@@ -117,13 +119,15 @@ export class Calls {
     { key }: PlanKey,
     { request, coordinator, ring, sentMs }: ClientCall,
   ): string | undefined {
-    const { queued, plan } = this.options;
+    const { queued, plan, faults } = this.options;
     if (!hasManyRequests(plan.shape)) return 'few places';
     const owners = ring === undefined ? [] : ownersIn(ring, key);
     const work = request.kind === 'get' ? 'read' : 'write';
     // Even a few clients can fill a window (rule 58): with copies that they do not wait for, or with requests that are lost.
     if (owners.some((owner) => queued.hadQueue(coordinator, owner, work, sentMs)))
       return 'a queue at an owner';
+    // A coordinator that was frozen finds all the requests of that time at once, also those whose clients have given up.
+    if (faults.hasThawedSince(coordinator, sentMs - BACKLOG_MS)) return 'the backlog of a frozen coordinator';
     if (work === 'write' && !hasRoomForHints(plan.shape)) return 'little room for hints';
     return canFillWindow(plan) ? 'large values' : undefined;
   }

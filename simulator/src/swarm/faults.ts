@@ -25,6 +25,7 @@ export class Faults {
   /** The extra delay of each slowed pod, which also applies after a restart. */
   private readonly slowed = new Map<string, number>();
   private readonly disturbedMs = new Map<string, number>();
+  private readonly thawedMs = new Map<string, number>();
   /**
    * The number of active faults, not counting pods that are simply down, and when the last fault began or
    * ended.
@@ -73,6 +74,10 @@ export class Faults {
       this.isHeld(resource),
     );
     return isNow || (this.disturbedMs.get(pod) ?? Number.NEGATIVE_INFINITY) >= sinceMs;
+  }
+
+  hasThawedSince(pod: string, sinceMs: number): boolean {
+    return (this.thawedMs.get(pod) ?? Number.NEGATIVE_INFINITY) >= sinceMs;
   }
 
   /**
@@ -212,6 +217,7 @@ export class Faults {
     this.disturb(pod);
     return this.hold(`freeze ${pod}`, () => {
       this.world.thaw(pod);
+      this.thawedMs.set(pod, this.world.nowMs);
       this.disturb(pod);
     });
   }

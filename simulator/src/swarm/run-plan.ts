@@ -270,18 +270,20 @@ class Run {
   }
 
   /**
-   * Feeds the nodes' readiness reports and state transfers to the checks. Frames between nodes are decoded
+   * Feeds the nodes' hint passes, readiness reports and state transfers to the checks. Frames between nodes are decoded
    * only during a move, refill or repair.
    */
   private listen(world: World, watch: ReplicaWatch, transfers: StateTransfers, queued: QueuedRequests): void {
     const lagMs = IN_FLIGHT_MS + frozenMs(this.plan);
-    const onReadyReport = (message: Message, { from, header }: Frame) => {
+    const onMessage = (message: Message, { from, to, header }: Frame) => {
+      if (message.kind === 'hintPull') watch.hints.onPull(to, from, message);
+      if (message.kind === 'hintPage') watch.hints.onPage(from, to, message);
       if (message.kind === 'moved' && message.isDone)
         watch.hints.checkReadyReport(from, header.epoch, world.nowMs - lagMs);
       return false;
     };
     const isIdle = () => watch.topologies.newest?.isMoving !== true;
-    world.tap({ from: world.storage, to: world.storage, isIdle, where: onReadyReport }, 'watch');
+    world.tap({ from: world.storage, to: world.storage, isIdle, where: onMessage }, 'watch');
     const { onDelivery } = world.bus;
     const nodes = new Set(world.storage);
     world.bus.onDelivery = (frame) => {

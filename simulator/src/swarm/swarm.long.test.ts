@@ -30,6 +30,10 @@ describe('selected seeds', () => {
     ['a commit that begins just before its deadline', 743_000_139],
     ['a node that is removed after its disk was rolled back', 744_000_677],
     ['an owner of a busy row that restarts just after a reap round', 744_001_675],
+    ['a put with a short timeout, behind the backlog of a frozen coordinator,', 751_000_893],
+    ['a hint that arrives behind the cursor of a slow pass, during a move,', 751_000_978],
+    ['a sequenced id that returns to a busy row after its run was removed', 751_001_038],
+    ['a numbered id that returns to a busy row after the id that settled it was removed', 751_001_292],
   ] as const)('%s violates no invariant (seed %i)', { timeout: 120_000 }, ([, seed]) => {
     expect(runPlan(drawPlan(seed)).violations).toEqual([]);
   });
