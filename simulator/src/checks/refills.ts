@@ -5,7 +5,7 @@ import type { WatchOptions } from './watch-options.ts';
 
 /** Checks that a refilled node has everything that the other owners had when its disk was lost (rule 13). */
 export class Refills {
-  /** When each pod's last refill completed. */
+  /** When each pod last completed a refill, or recovered the commits that its disk had lost. */
   private readonly refilledMs = new Map<string, number>();
   private readonly copies: Copies;
   private readonly losses: Losses;
@@ -75,6 +75,10 @@ export class Refills {
         record.copies = Math.max(record.copies, Math.min(record.promised, copiesOf(spread, record)));
       }
     }
+  }
+
+  onRecovered(pod: string): void {
+    this.refilledMs.set(pod, this.options.nowMs());
   }
 
   onEarlyReply(pod: string): void {

@@ -288,6 +288,7 @@ export class ReplicaWatch implements WorldWatch {
   logged(pod: string, { event, fields }: LogEvent): void {
     if (event === 'topology_adopted') this.epochs.onAdopted(pod, Number(fields?.['epoch']));
     if (event === 'recalled' || event === 'refilled') this.excuses.onRecovered(pod);
+    if (event === 'recalled') this.refills.onRecovered(pod);
     if (event === 'refilled') this.refills.onRefilled(pod);
   }
 
