@@ -1,14 +1,16 @@
 import { fromLatin1, latin1 } from '@circlet/shared/codec/bytes.ts';
 import type { HintPage, HintPull } from '@circlet/shared/protocol/node-node/hint.ts';
 import type { Ring } from '@circlet/shared/ring/topology.ts';
-import { STEADY_PASSES } from '@circlet/storage/core/hints/hint-passes.ts';
 import { PairMap } from '../world/pair-map.ts';
 import { type Copies, type StoredEntry, isCovered } from './copies.ts';
 import type { Losses } from './losses.ts';
 import { isPresent, isReplicaOf, slotsOf, targetSlotsOf } from './topologies.ts';
 import type { WatchOptions } from './watch-options.ts';
 
-/** A target's passes over the hints that one node holds for it, as the bus shows them. */
+/** The whole passes that rule 10 requires. */
+const PASSES_MIN = 5;
+
+/** A target's passes in one epoch over the hints that one node holds for it, as the bus shows them. */
 interface Passes {
   /** When the latest pass began. */
   beganMs: number;
@@ -28,7 +30,7 @@ export class Hints {
   private readonly options: WatchOptions;
   /** When each hint last gained a target, by pod and key. */
   private readonly targetAddedMs = new Map<string, number>();
-  /** By holder and target. */
+  /** By holder and epoch, and by target. */
   private readonly passes = new PairMap<string, string, Passes>();
 
   constructor(copies: Copies, losses: Losses, options: WatchOptions) {
@@ -58,14 +60,15 @@ export class Hints {
     if (before !== undefined) this.checkDelivered(pod, key, before, 0);
   }
 
-  onPull(holder: string, target: string, { after }: HintPull): void {
+  onPull(holder: string, target: string, epoch: number, { after }: HintPull): void {
     if (after.length > 0) return;
     const beganMs = this.options.nowMs();
-    this.passes.set(holder, target, { ...(this.passes.get(holder, target) ?? NO_PASSES), beganMs });
+    const id = `${holder}/${epoch}`;
+    this.passes.set(id, target, { ...(this.passes.get(id, target) ?? NO_PASSES), beganMs });
   }
 
-  onPage(holder: string, target: string, { more, next }: HintPage): void {
-    const passes = this.passes.get(holder, target);
+  onPage(holder: string, target: string, epoch: number, { more, next }: HintPage): void {
+    const passes = this.passes.get(`${holder}/${epoch}`, target);
     if (passes === undefined) return;
     passes.lastPageMs = this.options.nowMs();
     if (more || next.length > 0) return;
@@ -120,8 +123,8 @@ export class Hints {
       const lacks = (node: string | undefined): node is string =>
         node !== undefined && !ring.isRemoved(node) && !covered.includes(ring.member(node)?.disk ?? '');
       const keepsUp = (node: string): boolean => {
-        const { lastPageMs, whole, wholeSinceMs } = this.passes.get(pod, node) ?? NO_PASSES;
-        return lastPageMs > sinceMs && whole >= STEADY_PASSES && wholeSinceMs < addedMs;
+        const { lastPageMs, whole, wholeSinceMs } = this.passes.get(`${pod}/${epoch}`, node) ?? NO_PASSES;
+        return lastPageMs > sinceMs && whole >= PASSES_MIN && wholeSinceMs < addedMs;
       };
       const target = slotsOf(ring, fromLatin1(name))
         .filter((_, slot) => (hintSlots & (1 << slot)) !== 0)

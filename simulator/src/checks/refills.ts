@@ -5,8 +5,10 @@ import type { WatchOptions } from './watch-options.ts';
 
 /** Checks that a refilled node has everything that the other owners had when its disk was lost (rule 13). */
 export class Refills {
-  /** When each pod last completed a refill, or recovered the commits that its disk had lost. */
+  /** When each pod's last refill completed. */
   private readonly refilledMs = new Map<string, number>();
+  /** When each pod last recovered the commits that its disk had lost. */
+  private readonly recoveredMs = new Map<string, number>();
   private readonly copies: Copies;
   private readonly losses: Losses;
   private readonly options: WatchOptions;
@@ -24,6 +26,10 @@ export class Refills {
 
   wasRefilledSince(pod: string, sinceMs: number): boolean {
     return (this.refilledMs.get(pod) ?? Number.NEGATIVE_INFINITY) >= sinceMs;
+  }
+
+  hasRecoveredSince(pod: string, sinceMs: number): boolean {
+    return (this.recoveredMs.get(pod) ?? Number.NEGATIVE_INFINITY) >= sinceMs;
   }
 
   isRefilling(pod: string): boolean {
@@ -78,7 +84,7 @@ export class Refills {
   }
 
   onRecovered(pod: string): void {
-    this.refilledMs.set(pod, this.options.nowMs());
+    this.recoveredMs.set(pod, this.options.nowMs());
   }
 
   onEarlyReply(pod: string): void {

@@ -11,7 +11,7 @@ import type { Tally } from './tally.ts';
 
 /** How long a client waits beyond the request's timeout before it gives up. */
 const GRACE_MS = 200;
-/** How long the requests that reached a frozen coordinator may delay later ones, once it runs again. */
+/** For how long a coordinator that was frozen may respond with 429, once it runs again. */
 const BACKLOG_MS = 100;
 /** Failures that no run may produce: no state machine throws, and no key has that many superseded writes. */
 const IMPOSSIBLE_RESULTS = /^(?:internal|history_full)/;
@@ -119,7 +119,7 @@ export class Calls {
     { key }: PlanKey,
     { request, coordinator, ring, sentMs }: ClientCall,
   ): string | undefined {
-    const { queued, plan, faults } = this.options;
+    const { queued, plan, faults, story } = this.options;
     if (!hasManyRequests(plan.shape)) return 'few places';
     const owners = ring === undefined ? [] : ownersIn(ring, key);
     const work = request.kind === 'get' ? 'read' : 'write';
@@ -127,7 +127,8 @@ export class Calls {
     if (owners.some((owner) => queued.hadQueue(coordinator, owner, work, sentMs)))
       return 'a queue at an owner';
     // A coordinator that was frozen finds all the requests of that time at once, also those whose clients have given up.
-    if (faults.hasThawedSince(coordinator, sentMs - BACKLOG_MS)) return 'the backlog of a frozen coordinator';
+    if (faults.hasThawedSince(coordinator, story.world.nowMs - BACKLOG_MS))
+      return 'the backlog of a frozen coordinator';
     if (work === 'write' && !hasRoomForHints(plan.shape)) return 'little room for hints';
     return canFillWindow(plan) ? 'large values' : undefined;
   }

@@ -116,7 +116,11 @@ export function calmOf(
     rings
       .flatMap(({ topology }) => topology.members)
       .filter(
-        (member) => !faults.disks.isComplete(member) || watch.refills.wasRefilledSince(member.name, sinceMs),
+        (member) =>
+          !faults.disks.isComplete(member) ||
+          watch.refills.wasRefilledSince(member.name, sinceMs) ||
+          // A recovery ends without a new topology, so the node must serve the very next request.
+          watch.refills.hasRecoveredSince(member.name, sentMs),
       )
       .map(({ name }) => name),
   );

@@ -276,8 +276,8 @@ class Run {
   private listen(world: World, watch: ReplicaWatch, transfers: StateTransfers, queued: QueuedRequests): void {
     const lagMs = IN_FLIGHT_MS + frozenMs(this.plan);
     const onMessage = (message: Message, { from, to, header }: Frame) => {
-      if (message.kind === 'hintPull') watch.hints.onPull(to, from, message);
-      if (message.kind === 'hintPage') watch.hints.onPage(from, to, message);
+      if (message.kind === 'hintPull') watch.hints.onPull(to, from, header.epoch, message);
+      if (message.kind === 'hintPage') watch.hints.onPage(from, to, header.epoch, message);
       if (message.kind === 'moved' && message.isDone)
         watch.hints.checkReadyReport(from, header.epoch, world.nowMs - lagMs);
       return false;
