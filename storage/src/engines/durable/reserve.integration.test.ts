@@ -133,6 +133,22 @@ describe.skipIf(!canMount).each(ENGINES)('the reserve of a volume under $name', 
     },
   );
 
+  it.each(tested.name === 'sqlite' ? [20_000] : [])(
+    'a store without room for copies frees its rows if another program fills the volume just after the last one, of %i bytes',
+    async (rowBytes) => {
+      let end = write(0, rowBytes, hasRoom);
+      while (engine.store.hasRoomFor('copies')) {
+        await vi.advanceTimersByTimeAsync(1_000);
+        end = write(end, rowBytes, (i) => i === end);
+      }
+      // The last row is only in the WAL, so the checkpoint needs space.
+      addForeignFile();
+      await vi.advanceTimersByTimeAsync(1_000);
+      for (let row = 0; row < end; row++) write(row, TOMBSTONE_BYTES, (i) => i === row);
+      await eventually(() => expect(hasRoom()).toBe(true));
+    },
+  );
+
   it.each(tested.name === 'rocksdb' ? [20_000] : [])(
     'a store that could not create a file asks for a restart once it can, and then has its rows of %i bytes',
     async (rowBytes) => {

@@ -101,8 +101,10 @@ export class Reserve {
     const { store, space, ballast } = this;
     this.bytes = reserveOf(Math.min(volume().totalBytes, this.quotaBytes));
     const spare = this.spareBytes(volume());
+    // Copies can bring the spare space down to half of the reserve, and the last of them still needs its checkpoint.
+    const affordable = Math.max(spare - this.bytes / 2, spare / 3);
     // A checkpoint can add the whole WAL to the file, and until it succeeds the WAL only grows.
-    const wanted = Math.min(this.walBytes + 2 * MIB, this.bytes, spare - this.bytes / 2);
+    const wanted = Math.min(this.walBytes + 2 * MIB, this.bytes, affordable);
     ballast.resize(STEP_BYTES * Math.max(0, Math.floor(wanted / STEP_BYTES)));
     if (space.wal !== undefined && spare < 2 * this.bytes) this.limitWal(space.wal, spare);
 
