@@ -60,15 +60,20 @@ async function orderUntilCrash(url: string, { key, sent, acknowledged }: Item): 
   }
 }
 
-/** Checks the keys of an item that can be read, and returns the others. */
+/**
+ * Checks the keys of an item that can be read, and returns the others. A commit that had reached only one node at the
+ * crash can take effect between two reads, so the counter is read before and after its orders.
+ */
 async function check(url: string, { key, sent, acknowledged }: Item): Promise<readonly string[]> {
   const values = new Map<string, number | undefined>();
   for (const each of [key, ...sent]) values.set(each, await read(url, each));
+  const [before, after] = [values.get(key), await read(url, key)];
   for (const order of acknowledged) expect(values.get(order) ?? 1, order).toBe(1);
   const least = sent.filter((order) => values.get(order) === 1 || acknowledged.includes(order)).length;
   const most = sent.filter((order) => values.get(order) !== 0).length;
-  expect(values.get(key) ?? least, key).toBeGreaterThanOrEqual(least);
-  expect(values.get(key) ?? most, key).toBeLessThanOrEqual(most);
+  expect(before ?? least, key).toBeGreaterThanOrEqual(acknowledged.length);
+  expect(before ?? most, key).toBeLessThanOrEqual(most);
+  expect(after ?? least, key).toBeGreaterThanOrEqual(least);
   return [...values.keys()].filter((each) => values.get(each) === undefined);
 }
 
