@@ -10,7 +10,7 @@ import {
   symlinkSync,
   writeFileSync,
 } from 'node:fs';
-import { dirname, join } from 'node:path';
+import { basename, dirname, join } from 'node:path';
 
 const CERTIFICATES = '/etc/ssl/certs/ca-certificates.crt';
 
@@ -38,6 +38,14 @@ export function copyInto(root: string, from: string, to = from): void {
   chmodSync(path, 0o755);
 }
 
+/**
+ * Copies a library to where the image's loader finds it. The image has no `ld.so.cache`, so a library outside the
+ * default directories, such as a newer compiler's `libstdc++`, goes into `/usr/lib`.
+ */
+export function copyLibraryInto(root: string, library: string): void {
+  copyInto(root, library, /^(\/usr)?\/lib/.test(library) ? library : join('/usr/lib', basename(library)));
+}
+
 export function librariesOf(program: string): readonly string[] {
   return execFileSync('ldd', [program], { encoding: 'utf8' }).match(/\/\S+/g) ?? [];
 }
@@ -62,7 +70,8 @@ export function baseOfThisMachine(root: string, buildah: Buildah): string {
     join(import.meta.dirname, '../../node_modules/@rolldown/binding-linux-*-gnu/*.node'),
   );
   const libraries = [process.execPath, '/bin/sh', '/usr/bin/env', ...bundler].flatMap(librariesOf);
-  for (const file of ['/bin/sh', '/usr/bin/env', ...new Set(libraries)]) copy(file);
+  for (const library of new Set(libraries)) copyLibraryInto(root, library);
+  for (const program of ['/bin/sh', '/usr/bin/env']) copy(program);
   copy(process.execPath, '/usr/bin/node');
   const npm = dirname(
     dirname(execFileSync('sh', ['-c', 'readlink -f "$(command -v npm)"'], { encoding: 'utf8' })),

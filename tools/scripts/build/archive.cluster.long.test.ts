@@ -4,7 +4,7 @@ import { basename, join } from 'node:path';
 import { findNatsServer } from '@circlet/cluster/nats-server.ts';
 import { newSecrets } from '@circlet/shared/io/secrets.ts';
 import { afterAll, afterEach, beforeAll, describe, expect, it } from 'vitest';
-import { copyInto, librariesOf } from '../../../deploy/testing/images.ts';
+import { copyInto, copyLibraryInto, librariesOf } from '../../../deploy/testing/images.ts';
 import { type NetworkNamespace, networkNamespace } from '../../../deploy/testing/network-namespace.ts';
 import manifest from '../../../package.json' with { type: 'json' };
 import { NewUser } from '../../testing/new-user.ts';
@@ -34,10 +34,10 @@ describe.skipIf(!canIsolate)('the archive, read-only on a machine without Node o
 
     for (const program of ['/bin/sh', '/usr/bin/readlink', findNatsServer()!]) {
       copyInto(root, program, `/bin/${basename(program)}`);
-      for (const library of librariesOf(program)) copyInto(root, library);
+      for (const library of librariesOf(program)) copyLibraryInto(root, library);
     }
     for (const library of librariesOf(process.execPath))
-      if (COMMON_LIBRARY.test(basename(library))) copyInto(root, library);
+      if (COMMON_LIBRARY.test(basename(library))) copyLibraryInto(root, library);
     symlinkSync(`..${INSTALLED}/circlet`, join(root, 'bin/circlet'));
     cpSync(join(ROOT, 'examples/reconcilers/max-number.ts'), join(root, 'reconcilers/max-number.ts'));
     writeFileSync(join(root, 'secrets'), newSecrets());
