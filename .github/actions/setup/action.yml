@@ -15,5 +15,5 @@ runs:
         init-shell: none
     - uses: actions/setup-go@v6
       with:
-        go-version: 1.26.8
+        go-version: 1.27.5
         cache: false
