@@ -61,7 +61,7 @@ async function bash(script: string): Promise<{ code: unknown; stdout: string; st
 
 test('get and delete accept every key that ls prints, and ls never prints one key as two', async () => {
   let runs = 0;
-  const property = fc.asyncProperty(fc.uniqueArray(anyKey, { minLength: 1, maxLength: 5 }), async (keys) => {
+  const property = fc.property(fc.uniqueArray(anyKey, { minLength: 1, maxLength: 5 }), async (keys) => {
     const name = `-${bucket} ${runs++}`;
     await Promise.all(keys.map(async (key) => await put(key, key, name)));
     const sorted = keys.toSorted((a, b) => Buffer.from(a).compare(Buffer.from(b)));
@@ -81,7 +81,7 @@ test('get and delete accept every key that ls prints, and ls never prints one ke
   await fc.assert(property, { numRuns: 8 });
 });
 
-test('a shell reads every suggested word as the text that it stands for, and a terminal shows it unchanged', () => {
+test('a shell reads every suggested word as the text that it stands for, and a terminal shows it unchanged', async () => {
   const property = fc.property(fc.array(anyKey, { minLength: 300, maxLength: 300 }), (keys) => {
     const words = keys.map(shellWord).join(' ');
     expect(printable(words)).toBe(words);
@@ -90,11 +90,11 @@ test('a shell reads every suggested word as the text that it stands for, and a t
     });
     expect(read.split('\0').slice(0, -1)).toEqual(keys);
   });
-  fc.assert(property, { numRuns: 2, endOnFailure: true });
+  await fc.assert(property, { numRuns: 2, endOnFailure: true });
 });
 
-test('JSON for a terminal has the same meaning and no character that a terminal acts on', () => {
-  fc.assert(
+test('JSON for a terminal has the same meaning and no character that a terminal acts on', async () => {
+  await fc.assert(
     fc.property(anyKey, (key) => {
       const json = printableJson(JSON.stringify(key));
       expect(JSON.parse(json)).toEqual(key);

@@ -60,7 +60,8 @@ async function expectSameResults<S>(
       { minLength: 60, maxLength: 60 },
     ),
   );
-  for (const [run, steps] of fc.sample(sequences, { seed: 1, numRuns: 15, unbiased: true }).entries()) {
+  const samples = await fc.sample(fc.noBias(sequences), { seed: 1, numRuns: 15 });
+  for (const [run, steps] of samples.entries()) {
     const bucket = `bucket-${buckets++}`;
     const [own, first, second] = [ownOf(), serverOf(bucket), serverOf(bucket)];
     for (const [at, { call, isFirst, ...given }] of steps.entries()) {

@@ -82,7 +82,7 @@ describe('JSON values', () => {
         }),
       ),
     }));
-    const property = fc.asyncProperty(value, async (given) => {
+    const property = fc.property(value, async (given) => {
       try {
         return isDeepStrictEqual(await codec.decode(codec.encode(given, AT), AT), given);
       } catch (error) {
@@ -106,7 +106,7 @@ describe('JSON values', () => {
 });
 
 describe('the numbers of a value that is written back', () => {
-  it('any JSON that is written back unchanged keeps the digits of its numbers', () => {
+  it('any JSON that is written back unchanged keeps the digits of its numbers', async () => {
     const number = fc.stringMatching(/^-?(0|[1-9]\d{0,21})(\.\d{1,22})?(e-?\d{1,2})?$/);
     const { json } = fc.letrec<{ json: string }>((tie) => ({
       json: fc.oneof(
@@ -126,7 +126,7 @@ describe('the numbers of a value that is written back', () => {
       JSON.parse(text, (_name, value, context?: { source?: string }) =>
         typeof value === 'number' && (context?.source?.length ?? 0) > 15 ? context?.source : value,
       );
-    fc.assert(
+    await fc.assert(
       fc.property(json, (text) => isDeepStrictEqual(exact(encoded(JSON.parse(text), text)), exact(text))),
       { numRuns: 1_000, seed: 1 },
     );

@@ -19,7 +19,7 @@ it.for(RELEASES)('no tail keeps release $commit from reading a message', async (
   onTestFinished(() => rmSync(folder, { recursive: true }));
   const source = join(previousReleaseIn(folder, commit), 'shared/src/protocol/frame.ts');
   const released = (await import(source)) as { decodeFrame(bytes: Uint8Array): Frame };
-  fc.assert(
+  await fc.assert(
     fc.property(anyHeader, anyWithTail, (header, message) => {
       const read = (sent: Message) => {
         const builder = new FrameBuilder();

@@ -8,8 +8,8 @@ const steps = fc.array(fc.tuple(fc.constantFrom('add', 'remove', 'sync'), device
   maxLength: 40,
 });
 
-it('merged carts hold exactly the lines that were added and never removed, in any order of merging', () => {
-  fc.assert(
+it('merged carts hold exactly the lines that were added and never removed, in any order of merging', async () => {
+  await fc.assert(
     fc.property(steps, (history) => {
       const carts: Cart[] = [{}, {}, {}];
       const expected = new Set<string>();

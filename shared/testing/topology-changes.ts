@@ -206,9 +206,9 @@ export function runSequence({
 const KINDS: readonly Change['kind'][] = ['join', 'leave', 'replace', 'weight'];
 
 /** Checks every change in many random sequences, and that there were enough of them. */
-export function everyChangeRun(check: (run: ChangeRun) => void, kinds = KINDS): void {
+export async function everyChangeRun(check: (run: ChangeRun) => void, kinds = KINDS): Promise<void> {
   let count = 0;
-  fc.assert(
+  await fc.assert(
     fc.property(aSequence, (sequence) => {
       for (const run of runSequence(sequence).runs) {
         if (!kinds.includes(run.change.kind)) continue;

@@ -468,8 +468,8 @@ export function conforms(engine: Engine): void {
     expect(() => inTransaction(store, () => store.get('rows', at(1)))).not.toThrow();
   });
 
-  it('a store behaves like a sorted map under any sequence of operations', () => {
-    fc.assert(
+  it('a store behaves like a sorted map under any sequence of operations', async () => {
+    await fc.assert(
       fc.property(transactions, (plan) => {
         const store = engine.create();
         let model = new Map<string, string>();

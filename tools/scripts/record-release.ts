@@ -19,18 +19,19 @@ const layouts = wireLayout()
 const added = new Set(layouts.map((layout) => layout.split(/[ .]/)[1]));
 const kinds = Object.entries(anyKinds).filter(([kind]) => added.has(kind));
 // With few samples, two fields could be equal in all of them, and a codec could swap them unnoticed.
-const frames = kinds.flatMap(([, kind], seed) =>
-  fc.sample(fc.tuple(anyHeader, fc.oneof(kind)), { seed, numRuns: 8 }).map(([header, message]) => {
-    const builder = new FrameBuilder();
-    builder.begin(header);
-    builder.add(message);
-    const bytes = builder.finish();
-    const says = JSON.stringify(decodeFrame(bytes), (_, value: unknown) =>
-      value instanceof Uint8Array ? toHex(value) : value,
-    );
-    return { kind: message.kind, hex: toHex(bytes), says };
-  }),
+const samples = await Promise.all(
+  kinds.map(([, kind], seed) => fc.sample(fc.tuple(anyHeader, fc.oneof(kind)), { seed, numRuns: 8 })),
 );
+const frames = samples.flat().map(([header, message]) => {
+  const builder = new FrameBuilder();
+  builder.begin(header);
+  builder.add(message);
+  const bytes = builder.finish();
+  const says = JSON.stringify(decodeFrame(bytes), (_, value: unknown) =>
+    value instanceof Uint8Array ? toHex(value) : value,
+  );
+  return { kind: message.kind, hex: toHex(bytes), says };
+});
 const commit = execFileSync('git', ['rev-parse', 'HEAD'], { encoding: 'utf8' }).trim();
 writeFileSync(
   join(import.meta.dirname, `../../shared/testing/releases/${commit.slice(0, 7)}.json`),

@@ -141,7 +141,7 @@ describe.each([
 
   test('export, then import, copies any bucket exactly, and importing again changes nothing', async () => {
     let runs = 0;
-    const copies = fc.asyncProperty(objects, async (given) => {
+    const copies = fc.property(objects, async (given) => {
       const [from, to] = [`${bucket}-${++runs}`, `${bucket}-${runs}-copy`];
       if (runs % 2 === 0) await client.setBucket(to, { ttlSeconds: 5 * 3600 });
       await Promise.all(

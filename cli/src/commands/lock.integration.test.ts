@@ -70,9 +70,10 @@ test('lock says that it waits, and that a key without a TTL never frees itself',
 });
 
 test('lock exits with 127 for a missing program, and with 5 if no coordinator listens', async () => {
+  const url = await deadUrl();
   const [missing, unreachable] = await Promise.all([
     lock([], ['no-such-program']).done,
-    lock(['--url', await deadUrl(), '--wait', '0s'], ['true']).done,
+    lock(['--url', url, '--wait', '0s'], ['true']).done,
   ]);
   expect(missing).toMatchObject({ code: 127, stderr: expect.stringContaining('cannot run no-such-program') });
   expect(unreachable.code).toBe(5);

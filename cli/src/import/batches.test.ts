@@ -13,8 +13,8 @@ test('a batch ends when it reaches its count or byte limit', () => {
   expect(unitsOf([], 2, 100)).toEqual([]);
 });
 
-test('batching neither loses nor reorders items, and only a lone item may exceed the limit', () => {
-  fc.assert(
+test('batching neither loses nor reorders items, and only a lone item may exceed the limit', async () => {
+  await fc.assert(
     fc.property(fc.array(fc.nat(120)), fc.integer({ min: 1, max: 5 }), (sizes, operations) => {
       const units = unitsOf(sizes, operations, 100);
       expect(units.flat()).toEqual(sizes);
@@ -32,8 +32,8 @@ const awkward = fc
   .array(fc.constantFrom('a', '"', '\\', '\u0001', '\u007f', 'é', '😀'))
   .map((parts) => parts.join(''));
 
-test('the size estimate of an operation is never below the size of its JSON', () => {
-  fc.assert(
+test('the size estimate of an operation is never below the size of its JSON', async () => {
+  await fc.assert(
     fc.property(awkward, awkward, fc.uint8Array(), (bucket, key, value) => {
       const operation = JSON.stringify({
         op: 'put',

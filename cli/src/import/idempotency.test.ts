@@ -23,8 +23,8 @@ test('every part of a record affects its idempotency key', () => {
   expect(new Set(names).size).toBe(names.length);
 });
 
-test('the idempotency key of a record is 1 to 128 visible ASCII characters', () => {
-  fc.assert(
+test('the idempotency key of a record is 1 to 128 visible ASCII characters', async () => {
+  await fc.assert(
     fc.property(fc.string(), fc.uint8Array(), fc.nat(), (key, value, occurrence) => {
       const name = idempotencyKey(identityOf({ ...record, key, value }), occurrence);
       expect(name).toMatch(/^[\x21-\x7e]{1,128}$/);
@@ -37,8 +37,8 @@ function namesOf(texts: readonly string[], recent?: number): string[] {
   return texts.map((text) => `${text}#${repeats.count(text)}`);
 }
 
-test('repeated records get distinct idempotency keys, the same in every run', () => {
-  fc.assert(
+test('repeated records get distinct idempotency keys, the same in every run', async () => {
+  await fc.assert(
     fc.property(fc.array(fc.constantFrom('a', 'b', 'c', 'd')), (texts) => {
       const names = namesOf(texts);
       expect(new Set(names).size).toBe(names.length);
@@ -49,7 +49,7 @@ test('repeated records get distinct idempotency keys, the same in every run', ()
   );
 });
 
-test('with bounded memory, idempotency keys depend only on the input, and a distant repeat reuses the first key', () => {
+test('with bounded memory, idempotency keys depend only on the input, and a distant repeat reuses the first key', async () => {
   const far = ['x', ...Array.from({ length: 50 }, (_, i) => `other-${i}`), 'x'];
   expect(namesOf(far, 10).at(-1)).toBe('x#0');
   expect(namesOf(['x', 'y', 'x'], 10)).toEqual(['x#0', 'y#0', 'x#1']);
@@ -59,7 +59,7 @@ test('with bounded memory, idempotency keys depend only on the input, and a dist
       name.startsWith('x'),
     ),
   ).toEqual(['x#0', 'x#1', 'x#2']);
-  fc.assert(
+  await fc.assert(
     fc.property(fc.array(fc.nat(30).map(String)), fc.integer({ min: 2, max: 20 }), (texts, recent) => {
       expect(namesOf(texts, recent)).toEqual(namesOf(texts, recent));
     }),

@@ -78,7 +78,7 @@ it("another key's id is not taken for the value's own, which rounds alike", () =
   );
 });
 
-it('a value that takes nothing from the other keys that were read is stored as an update stores it', () => {
+it('a value that takes nothing from the other keys that were read is stored as an update stores it', async () => {
   const number = fc.constantFrom('0', '0.0', '1', '1.0', '1e0', ID);
   const record = fc.tuple(number, number).map(([x, y]) => `{"x":${x},"y":${y}}`);
   // A string stands for that field of the key's own value.
@@ -94,7 +94,7 @@ it('a value that takes nothing from the other keys that were read is stored as a
     const updated = new Codec<unknown>().encode(value, at('a'), [toUtf8(a)]);
     expect(written({ a, b }, () => value)).toBe(fromUtf8(updated));
   });
-  fc.assert(property, { numRuns: 1_000 });
+  await fc.assert(property, { numRuns: 1_000 });
 });
 
 it('a step gets the digits of an entry that is checked later, but not of a later get', () => {

@@ -2,8 +2,8 @@ import * as fc from 'fast-check';
 import { expect, it } from 'vitest';
 import { canonicalJson } from './canonical-json.ts';
 
-it('canonicalJson preserves a value and sorts its keys', () => {
-  fc.assert(
+it('canonicalJson preserves a value and sorts its keys', async () => {
+  await fc.assert(
     fc.property(fc.jsonValue(), (value) => {
       const text = canonicalJson(JSON.parse(JSON.stringify(value)));
       expect(JSON.parse(text)).toEqual(JSON.parse(JSON.stringify(value)));

@@ -120,8 +120,8 @@ describe('context tokens', () => {
     }
   });
 
-  it('a token is valid only for its own key', () => {
-    fc.assert(
+  it('a token is valid only for its own key', async () => {
+    await fc.assert(
       fc.property(fc.string({ minLength: 1 }), fc.string({ minLength: 1 }), (bucket, key) => {
         fc.pre(bucket !== 'b' || key !== 'k');
         const token = tokens().issue(keyOf('b', 'k'), CONTEXT) ?? '';
@@ -138,19 +138,19 @@ describe('context tokens', () => {
     expect(reasonOf(() => tokens().accept(KEY, token))).toBe('invalid_context forged');
   });
 
-  it('a token made without the secret is rejected', () => {
+  it('a token made without the secret is rejected', async () => {
     const stranger = tokens({ contextKeys: new Map([['k1', sipKey(new Uint8Array(16).fill(9))]]) });
     expect(reasonOf(() => tokens().accept(KEY, stranger.issue(KEY, CONTEXT) ?? ''))).toBe(
       'invalid_context forged',
     );
-    fc.assert(
+    await fc.assert(
       fc.property(fc.uint8Array({ maxLength: 200 }), (bytes) => {
         expect(reasonOf(() => tokens().accept(KEY, Buffer.from(bytes).toString('base64url')))).toMatch(
           /^invalid_context/,
         );
       }),
     );
-    fc.assert(
+    await fc.assert(
       fc.property(fc.string({ unit: 'binary' }), (text) => {
         expect(reasonOf(() => tokens().accept(KEY, text))).toMatch(/^invalid_context/);
       }),

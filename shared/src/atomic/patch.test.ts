@@ -125,8 +125,8 @@ describe('splitting JSON text', () => {
   const tricky = fc.string({ unit: fc.constantFrom('"', '\\', ',', ':', '{', '}', '[', ']', ' ', 'a') });
   const value = fc.oneof(tricky, fc.array(tricky), fc.jsonValue());
 
-  it('finds the members that JSON.parse finds', () => {
-    fc.assert(
+  it('finds the members that JSON.parse finds', async () => {
+    await fc.assert(
       fc.property(fc.dictionary(tricky, value), indent, (object, space) => {
         const text = JSON.stringify(object, undefined, space);
         const members = Array.from(membersOf(text), ([name, json]) => [name, JSON.parse(json)]);
@@ -135,8 +135,8 @@ describe('splitting JSON text', () => {
     );
   });
 
-  it('finds the elements that JSON.parse finds', () => {
-    fc.assert(
+  it('finds the elements that JSON.parse finds', async () => {
+    await fc.assert(
       fc.property(fc.array(value), indent, (array, space) => {
         const text = JSON.stringify(array, undefined, space);
         expect(elementsOf(text).map((json): unknown => JSON.parse(json))).toEqual(JSON.parse(text));

@@ -55,8 +55,8 @@ function decode(bytes: Uint8Array): Context {
 const next = write(200, 'next', 1);
 
 describe('the context of a put (design principle 4)', () => {
-  it("a put's context covers only the sent context and its own write, even if the replica holds more", () => {
-    fc.assert(
+  it("a put's context covers only the sent context and its own write, even if the replica holds more", async () => {
+    await fc.assert(
       fc.property(plans, fc.nat({ max: 3 }), fc.nat({ max: 3 }), (plan, from, at) => {
         const execution = execute(plan);
         const { replicas, singleAttempt } = execution;
@@ -275,8 +275,8 @@ describe('the history of a context', () => {
 });
 
 describe('the delta of a put', () => {
-  it("a put's delta gives the same result wherever, whenever and however often it is merged", () => {
-    fc.assert(
+  it("a put's delta gives the same result wherever, whenever and however often it is merged", async () => {
+    await fc.assert(
       fc.property(
         plans,
         fc.array(fc.nat({ max: 3 }), { maxLength: 5 }),
@@ -316,8 +316,8 @@ describe('the delta of a put', () => {
 });
 
 describe('context encoding', () => {
-  it('a context survives encoding and decoding', () => {
-    fc.assert(
+  it('a context survives encoding and decoding', async () => {
+    await fc.assert(
       fc.property(plans, (plan) => {
         const { replicas, singleAttempt } = execute(plan);
         for (const replica of replicas) {

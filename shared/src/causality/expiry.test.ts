@@ -20,7 +20,7 @@ const join = (a: KeyState, b: KeyState) => merge(a, b, new Set()).state;
 const touch = (state: KeyState, expiresAtMs: number) => touched(state, 2_000, expiresAtMs)!;
 const endOf = (state: KeyState) => expiryOf(state.siblings[0]!);
 
-it('copies of a write merge alike in any order, whatever retries, touches and reap rounds did to them', () => {
+it('copies of a write merge alike in any order, whatever retries, touches and reap rounds did to them', async () => {
   const copy = fc
     .record({
       writtenAtMs: fc.constantFrom(1_000, 1_500, 9_000),
@@ -35,7 +35,7 @@ it('copies of a write merge alike in any order, whatever retries, touches and re
       });
       return stateOfOnly([isReaped ? deletionOf(sibling) : sibling]);
     });
-  fc.assert(
+  await fc.assert(
     fc.property(copy, copy, copy, (a, b, c) => {
       expect(encodeState(join(a, b))).toEqual(encodeState(join(b, a)));
       expect(encodeState(join(join(a, b), c))).toEqual(encodeState(join(a, join(b, c))));

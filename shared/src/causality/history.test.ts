@@ -63,16 +63,16 @@ function raw(...actors: readonly (readonly [string, ...number[]])[]): Uint8Array
 const range = (first: number, last: number): History => ({ actors: [A], ranges: [[first, last]] });
 
 describe('a history compared with a plain set of dots', () => {
-  it('a history holds exactly the dots that were added', () => {
-    fc.assert(
+  it('a history holds exactly the dots that were added', async () => {
+    await fc.assert(
       fc.property(dots, (added) => {
         expect(members(historyOf(added))).toEqual(new Set(added.map(name)));
       }),
     );
   });
 
-  it('the union of two histories is the union of their dots', () => {
-    fc.assert(
+  it('the union of two histories is the union of their dots', async () => {
+    await fc.assert(
       fc.property(dots, dots, (a, b) => {
         const both = union(historyOf(a), historyOf(b));
         expect(members(both)).toEqual(new Set([...a, ...b].map(name)));
@@ -81,9 +81,9 @@ describe('a history compared with a plain set of dots', () => {
     );
   });
 
-  it('a history covers another exactly when it is a superset', () => {
+  it('a history covers another exactly when it is a superset', async () => {
     // The history has all wanted dots, or all but one.
-    fc.assert(
+    await fc.assert(
       fc.property(dots, dots, fc.option(fc.nat()), (others, wanted, missing) => {
         const left = missing === null ? undefined : wanted[missing % wanted.length];
         const history = historyOf(
@@ -101,8 +101,8 @@ describe('a history compared with a plain set of dots', () => {
     expect(covers(range(2, 5), range(1, 3))).toBe(false);
   });
 
-  it('a history reports the last counter of every actor', () => {
-    fc.assert(
+  it('a history reports the last counter of every actor', async () => {
+    await fc.assert(
       fc.property(dots, (added) => {
         for (const actor of ACTORS) {
           const counters = added.filter((dot) => dot.actor === actor).map((dot) => dot.counter);
@@ -112,8 +112,8 @@ describe('a history compared with a plain set of dots', () => {
     );
   });
 
-  it('a history is never modified in place', () => {
-    fc.assert(
+  it('a history is never modified in place', async () => {
+    await fc.assert(
       fc.property(dots, dots, (a, b) => {
         const history = historyOf(a);
         const before = toHex(encode(history));
@@ -126,8 +126,8 @@ describe('a history compared with a plain set of dots', () => {
 });
 
 describe('the canonical form', () => {
-  it('a set of dots has one encoding, however it was built', () => {
-    fc.assert(
+  it('a set of dots has one encoding, however it was built', async () => {
+    await fc.assert(
       fc.property(dots, fc.nat({ max: 30 }), (added, split) => {
         const atOnce = historyOf(added);
         const inSortedOrder = historyOf(added.toSorted(compareDots));
@@ -141,8 +141,8 @@ describe('the canonical form', () => {
     );
   });
 
-  it('different sets of dots have different encodings', () => {
-    fc.assert(
+  it('different sets of dots have different encodings', async () => {
+    await fc.assert(
       fc.property(dots, dots, (a, b) => {
         const same =
           a.every((dot) => hasDot(historyOf(b), dot)) && b.every((dot) => hasDot(historyOf(a), dot));
@@ -165,7 +165,7 @@ describe('the canonical form', () => {
 });
 
 describe('history encoding', () => {
-  it('a history survives encoding and decoding, with counters up to 2^53-1', () => {
+  it('a history survives encoding and decoding, with counters up to 2^53-1', async () => {
     const wide = fc.array(
       fc.record({
         actor: fc.constantFrom(...ACTORS),
@@ -176,7 +176,7 @@ describe('history encoding', () => {
         ),
       }),
     );
-    fc.assert(
+    await fc.assert(
       fc.property(wide, (added) => {
         expect(decode(encode(historyOf(added)))).toEqual(historyOf(added));
       }),

@@ -175,8 +175,8 @@ describe('every execution of two attempts at one write and two overwrites on thr
 });
 
 describe('merging in random executions', () => {
-  it('merging gives the same bytes in every order and grouping', () => {
-    fc.assert(
+  it('merging gives the same bytes in every order and grouping', async () => {
+    await fc.assert(
       fc.property(plans, (plan) => {
         const { replicas, singleAttempt } = execute(plan);
         expect(everyMerge(replicas, singleAttempt)).toHaveLength(1);
@@ -186,8 +186,8 @@ describe('merging in random executions', () => {
   });
 
   // @rule 15
-  it('merging any earlier message again changes nothing', () => {
-    fc.assert(
+  it('merging any earlier message again changes nothing', async () => {
+    await fc.assert(
       fc.property(plans, (plan) => {
         const execution = execute(plan);
         const { replicas, messages, singleAttempt } = execution;
@@ -207,8 +207,8 @@ describe('merging in random executions', () => {
     );
   });
 
-  it('merging all replicas leaves exactly the writes that no attempted write had seen', () => {
-    fc.assert(
+  it('merging all replicas leaves exactly the writes that no attempted write had seen', async () => {
+    await fc.assert(
       fc.property(plans, (plan) => {
         const execution = execute(plan);
         const final = execution.replicas.reduce((a, b) => merge(a, b, execution.singleAttempt).state);
@@ -218,8 +218,8 @@ describe('merging in random executions', () => {
     );
   });
 
-  it('every replica always shows exactly the writes it merged, minus those that their contexts cover', () => {
-    fc.assert(
+  it('every replica always shows exactly the writes it merged, minus those that their contexts cover', async () => {
+    await fc.assert(
       fc.property(plansWithLosses, (plan) => {
         const { wrong, replicas, meanings } = execute(plan);
         expect(wrong).toEqual([]);
@@ -229,8 +229,8 @@ describe('merging in random executions', () => {
     );
   });
 
-  it('without pages or parts, no replica shows a write beside one that had seen it', () => {
-    fc.assert(
+  it('without pages or parts, no replica shows a write beside one that had seen it', async () => {
+    await fc.assert(
       fc.property(plansWithLosses.map(unsplit), (plan) => {
         const execution = execute(plan);
         expect(execution.replicas.flatMap((replica) => falseSiblings(execution, replica))).toEqual([]);
@@ -239,9 +239,9 @@ describe('merging in random executions', () => {
     );
   });
 
-  it('with pages or parts, a lagging replica shows a false sibling only until it merges a state that covers it', () => {
+  it('with pages or parts, a lagging replica shows a false sibling only until it merges a state that covers it', async () => {
     const count = { false: 0, ended: 0 };
-    fc.assert(
+    await fc.assert(
       fc.property(plansWithLosses, (plan) => {
         const execution = execute(plan);
         const { replicas, meanings, writes, messages, singleAttempt } = execution;
@@ -269,8 +269,8 @@ describe('merging in random executions', () => {
   });
 
   // @rule 1
-  it('merging stores no superseded id when every write is single-attempt', () => {
-    fc.assert(
+  it('merging stores no superseded id when every write is single-attempt', async () => {
+    await fc.assert(
       fc.property(singleAttemptPlans, (plan) => {
         const { replicas } = execute(plan);
         expect(replicas.flatMap(({ supersededIds }) => supersededIds)).toEqual([]);
@@ -278,8 +278,8 @@ describe('merging in random executions', () => {
     );
   });
 
-  it('merging never finds one dot under two writes in a correct execution', () => {
-    fc.assert(
+  it('merging never finds one dot under two writes in a correct execution', async () => {
+    await fc.assert(
       fc.property(plansWithLosses, (plan) => {
         const { replicas, messages, singleAttempt } = execute(plan);
         for (const replica of replicas) {
@@ -292,8 +292,8 @@ describe('merging in random executions', () => {
     );
   });
 
-  it('merging keeps siblings sorted, their dots in the history and their ids out of the superseded ids', () => {
-    fc.assert(
+  it('merging keeps siblings sorted, their dots in the history and their ids out of the superseded ids', async () => {
+    await fc.assert(
       fc.property(plansWithLosses, (plan) => {
         for (const state of statesOf(execute(plan))) {
           expect(ids(state)).toEqual([...new Set(ids(state))].toSorted());
@@ -420,8 +420,8 @@ describe("a subset of a state's siblings (rule 3)", () => {
     expect(stateOfOnly([])).toEqual(emptyState);
   });
 
-  it('merging a subset adds the writes that a replica has not seen and removes none', () => {
-    fc.assert(
+  it('merging a subset adds the writes that a replica has not seen and removes none', async () => {
+    await fc.assert(
       fc.property(plansWithLosses, fc.nat({ max: 255 }), (plan, mask) => {
         const execution = execute(plan);
         const { replicas, singleAttempt } = execution;
@@ -541,8 +541,8 @@ describe('one dot under two different writes (a violation of design principle 3)
 });
 
 describe('exact siblings (invariant 4)', () => {
-  it('n blind puts give exactly n siblings', () => {
-    fc.assert(
+  it('n blind puts give exactly n siblings', async () => {
+    await fc.assert(
       fc.property(fc.integer({ min: 0, max: 40 }), fc.integer(), (n, seed) => {
         const random = xorshift(seed);
         const puts = Array.from({ length: n }, (_, i) =>

@@ -18,7 +18,7 @@ const mostly = <T>(usual: fc.Arbitrary<T>, other: fc.Arbitrary<T>) =>
 const anyState: fc.Arbitrary<KeyState> = fc
   .record({
     live: mostly(fc.subarray(IDS, { minLength: 1, maxLength: 1 }), fc.subarray(IDS)),
-    dots: fc.infiniteStream(fc.subarray(DOTS, { minLength: 1, maxLength: 2 })),
+    dots: fc.iterator(fc.subarray(DOTS, { minLength: 1, maxLength: 2 }), { minLength: Infinity }),
     dead: fc.subarray(DOTS),
     superseded: mostly(fc.constant<string[]>([]), fc.subarray(IDS)),
     prunedAt: mostly(fc.constant<number | undefined>(undefined), fc.nat(2)),
@@ -35,9 +35,9 @@ const anyState: fc.Arbitrary<KeyState> = fc
   });
 
 // @rule 1
-it('a merge that returns the incoming state as it is agrees with the general merge', () => {
+it('a merge that returns the incoming state as it is agrees with the general merge', async () => {
   let shortcuts = 0;
-  fc.assert(
+  await fc.assert(
     fc.property(anyState, anyState, mostly(fc.constant(IDS), fc.subarray(IDS)), (a, b, marked) => {
       const singleAttempt = new Set(marked);
       const merged = merge(a, b, singleAttempt);

@@ -249,8 +249,8 @@ function lostWrites(execution: Execution, before: KeyState, now: KeyState): read
 
 describe('parts in random executions', () => {
   // @rule 3
-  it('a part removes only writes that are superseded by a sibling the receiver then holds', () => {
-    fc.assert(
+  it('a part removes only writes that are superseded by a sibling the receiver then holds', async () => {
+    await fc.assert(
       fc.property(plansWithLosses, fc.nat({ max: 400 }), (plan, at) => {
         const execution = execute(plan);
         const { replicas, messages, singleAttempt } = execution;
@@ -264,8 +264,8 @@ describe('parts in random executions', () => {
     );
   });
 
-  it('early parts remove nothing, and the last part has the effect of the whole state', () => {
-    fc.assert(
+  it('early parts remove nothing, and the last part has the effect of the whole state', async () => {
+    await fc.assert(
       fc.property(plansWithLosses, (plan) => {
         const { replicas, messages, singleAttempt } = execute(plan);
         const wrong = [emptyState, ...replicas].flatMap((own) =>
@@ -277,9 +277,9 @@ describe('parts in random executions', () => {
     );
   });
 
-  it('reordered, lost and repeated parts either give the whole state or remove nothing', () => {
+  it('reordered, lost and repeated parts either give the whole state or remove nothing', async () => {
     const count = { whole: 0, refused: 0 };
-    fc.assert(
+    await fc.assert(
       fc.property(deliveries, ({ plan, receiver, sender, maxBytes, arriving }) => {
         const execution = execute(plan);
         const { singleAttempt } = execution;
@@ -311,9 +311,9 @@ describe('parts in random executions', () => {
     expect(count.refused).toBeGreaterThan(20);
   });
 
-  it('the random executions include both merged and refused last parts', () => {
+  it('the random executions include both merged and refused last parts', async () => {
     const total = { merged: 0, refused: 0 };
-    for (const plan of fc.sample(plansWithLosses, { seed: 1, numRuns: 500 })) {
+    for (const plan of await fc.sample(plansWithLosses, { seed: 1, numRuns: 500 })) {
       const { lastParts } = execute(plan);
       total.merged += lastParts.merged;
       total.refused += lastParts.refused;
@@ -503,9 +503,9 @@ describe('a history too large to share a part with siblings', () => {
   const split = (state: KeyState, maxBytes: number) => partsOf(state, maxBytes, 0);
 
   // @rule 3
-  it('the parts of a split history, however delivered, remove only writes that a held sibling supersedes', () => {
+  it('the parts of a split history, however delivered, remove only writes that a held sibling supersedes', async () => {
     const count = { split: 0, refused: 0 };
-    fc.assert(
+    await fc.assert(
       fc.property(deliveries, ({ plan, receiver, sender, maxBytes, arriving }) => {
         const execution = execute(plan);
         const { singleAttempt } = execution;
@@ -533,8 +533,8 @@ describe('a history too large to share a part with siblings', () => {
     expect(count.refused).toBeGreaterThan(20);
   });
 
-  it('no part of a split history is merged before all siblings have arrived', () => {
-    fc.assert(
+  it('no part of a split history is merged before all siblings have arrived', async () => {
+    await fc.assert(
       fc.property(plansWithLosses, (plan) => {
         for (const state of statesOf(execute(plan)).filter(({ siblings }) => siblings.length > 0)) {
           const parts = split(state, 1);
@@ -595,8 +595,8 @@ describe('a history too large to share a part with siblings', () => {
 });
 
 describe('assembling parts', () => {
-  it('assembling the parts of any state gives back that state', () => {
-    fc.assert(
+  it('assembling the parts of any state gives back that state', async () => {
+    await fc.assert(
       fc.property(plansWithLosses, fc.integer({ min: 1, max: 500 }), (plan, maxBytes) => {
         for (const state of statesOf(execute(plan))) {
           const parts = partsOf(state, maxBytes).map((part) => decodeState(encodeState(part.state)));
@@ -664,8 +664,8 @@ const dotNames = (dots: readonly Dot[]) =>
   dots.map(({ actor, counter }) => `${actor} ${String(counter).padStart(16, '0')}`);
 
 describe('the parts of a state', () => {
-  it('parts survive encoding, fit the size limit, and carry each sibling once, in order', () => {
-    fc.assert(
+  it('parts survive encoding, fit the size limit, and carry each sibling once, in order', async () => {
+    await fc.assert(
       fc.property(plansWithLosses, fc.integer({ min: 1, max: 500 }), (plan, maxBytes) => {
         expect(statesOf(execute(plan)).flatMap((state) => wrongParts(state, maxBytes))).toEqual([]);
       }),
@@ -673,12 +673,12 @@ describe('the parts of a state', () => {
     );
   });
 
-  it('parts fit the size limit when their dots are scattered over large counters', () => {
+  it('parts fit the size limit when their dots are scattered over large counters', async () => {
     const sibling = fc.record({
       counters: fc.uniqueArray(fc.integer({ min: 1, max: 2 ** 45 - 1 }), { minLength: 1, maxLength: 5 }),
       bodyBytes: fc.nat({ max: 500 }),
     });
-    fc.assert(
+    await fc.assert(
       fc.property(
         fc.array(sibling, { maxLength: 20, size: 'max' }),
         fc.integer({ min: 200, max: 5000 }),

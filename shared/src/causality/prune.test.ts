@@ -97,14 +97,14 @@ describe('pruning', () => {
     expect(prune(since, 9, NOW_MS)?.siblings).toHaveLength(1);
   });
 
-  it('pruned and unpruned states merge to the same result in any order', () => {
+  it('pruned and unpruned states merge to the same result in any order', async () => {
     const plain = state(['a2', 'b1'], ['a1', 'c1'], ['a1', 'c1']);
     const once = prune(plain, 7, NOW_MS) ?? plain;
     const twice = prune({ ...once, supersededIds: [...once.supersededIds, idOf('d1')] }, 9, NOW_MS) ?? plain;
     const sum = (states: readonly KeyState[]) =>
       latin1(encodeState(states.reduce((all, next) => merge(all, next, new Set()).state)));
     const all = sum([plain, once, twice]);
-    fc.assert(
+    await fc.assert(
       fc.property(
         fc.shuffledSubarray([plain, once, twice, plain, once, twice], { minLength: 6 }),
         (states) => {

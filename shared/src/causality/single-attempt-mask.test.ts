@@ -12,8 +12,8 @@ const siblingOf = (i: number): Sibling => ({
   body: new Uint8Array(0),
 });
 
-it('a single-attempt mask marks exactly the siblings that it was built for', () => {
-  fc.assert(
+it('a single-attempt mask marks exactly the siblings that it was built for', async () => {
+  await fc.assert(
     fc.property(fc.array(fc.boolean(), { maxLength: 200 }), (marks) => {
       const siblings = marks.map((_, i) => siblingOf(i));
       const singleAttempt = siblings.filter((_, i) => marks[i]).map(({ writeId }) => writeId);

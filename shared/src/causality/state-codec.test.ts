@@ -80,8 +80,8 @@ function misread(bytes: Uint8Array): string | undefined {
 }
 
 describe('state encoding', () => {
-  it('a key state survives encoding and decoding', () => {
-    fc.assert(
+  it('a key state survives encoding and decoding', async () => {
+    await fc.assert(
       fc.property(states, (all) => {
         for (const state of all) expect(decodeState(encodeState(state))).toEqual(state);
       }),
@@ -91,16 +91,16 @@ describe('state encoding', () => {
     expect(decodeState(encodeState(emptyState))).toEqual(emptyState);
   });
 
-  it('re-encoding a decoded state gives the same bytes', () => {
-    fc.assert(
+  it('re-encoding a decoded state gives the same bytes', async () => {
+    await fc.assert(
       fc.property(states, (all) => {
         for (const state of all) expect(hex(decodeState(encodeState(state)))).toBe(hex(state));
       }),
     );
   });
 
-  it('headSize equals the size of the encoding without the bodies', () => {
-    fc.assert(
+  it('headSize equals the size of the encoding without the bodies', async () => {
+    await fc.assert(
       fc.property(states, (all) => {
         for (const state of all) {
           const bodies = state.siblings.reduce((sum, { body }) => sum + body.length, 0);
@@ -138,7 +138,7 @@ describe('non-canonical bytes', () => {
     expect(() => decodeState(Uint8Array.from([...encodeState(RICH), 0]))).toThrow('trailing bytes');
   });
 
-  it('arbitrary bytes are refused or decode to a state with exactly that encoding', () => {
+  it('arbitrary bytes are refused or decode to a state with exactly that encoding', async () => {
     const damaged = fc
       .tuple(
         states,
@@ -150,7 +150,7 @@ describe('non-canonical bytes', () => {
         for (const [at, byte, removed] of edits) bytes.splice(at % bytes.length, removed, byte);
         return Uint8Array.from(bytes);
       });
-    fc.assert(
+    await fc.assert(
       fc.property(fc.oneof(damaged, fc.uint8Array()), (bytes) => {
         expect(misread(bytes)).toBeUndefined();
       }),
@@ -243,8 +243,8 @@ describe('state digests', () => {
   const OTHER = sipKey(new Uint8Array(16).fill(2));
   const digest = (state: KeyState, key = KEY) => toHex(digestOf(key, state));
 
-  it('two states have the same digest exactly when they are equal', () => {
-    fc.assert(
+  it('two states have the same digest exactly when they are equal', async () => {
+    await fc.assert(
       fc.property(states, (all) => {
         const digests = new Map(all.map((state) => [hex(state), digest(state)]));
         for (const state of all)

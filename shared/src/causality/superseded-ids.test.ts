@@ -19,9 +19,9 @@ describe('the superseded ids of a sequenced writer', () => {
   });
 
   // @rule 2
-  it('compaction marks exactly the superseded sequence numbers, in any merge order', () => {
+  it('compaction marks exactly the superseded sequence numbers, in any merge order', async () => {
     const write = fc.tuple(fc.constantFrom('a', 'b'), fc.integer({ min: 0, max: 15 }));
-    fc.assert(
+    await fc.assert(
       fc.property(fc.array(fc.array(write), { minLength: 1 }), (replicas) => {
         const lists = replicas.map((writes) => compacted(writes.map(([writer, n]) => idOf(writer, n))));
         const join = (a: readonly string[], b: readonly string[]) => compact(unionOfSorted(a, b));
@@ -102,12 +102,12 @@ describe('the superseded ids of writes without an Idempotency-Key', () => {
   });
 });
 
-it('compaction leaves hashed ids alone, even those that begin with a marker by chance', () => {
+it('compaction leaves hashed ids alone, even those that begin with a marker by chance', async () => {
   const hashed = fc.tuple(
     fc.constantFrom(0xf0, 0xf1, 0xf2, 0xf3),
     fc.uint8Array({ minLength: 15, maxLength: 15 }),
   );
-  fc.assert(
+  await fc.assert(
     fc.property(fc.uniqueArray(hashed, { selector: ([, rest]) => rest.slice(0, 6).join() }), (all) => {
       const ids = sortedIds(all.map(([first, rest]) => String.fromCharCode(first, ...rest)));
       expect(compact(ids)).toBe(ids);

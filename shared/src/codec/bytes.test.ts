@@ -30,8 +30,8 @@ describe('varints', () => {
     expect(new Reader(varintBytes(value)).varint()).toBe(value);
   });
 
-  it('a varint survives encoding and decoding', () => {
-    fc.assert(
+  it('a varint survives encoding and decoding', async () => {
+    await fc.assert(
       fc.property(integer, (value) => {
         const reader = new Reader(varintBytes(value));
         expect(reader.varint()).toBe(value);
@@ -58,8 +58,8 @@ describe('varints', () => {
     expect(() => varintBytes(value)).toThrow(RangeError);
   });
 
-  it('any bytes that decode as a varint are the only encoding of its value', () => {
-    fc.assert(
+  it('any bytes that decode as a varint are the only encoding of its value', async () => {
+    await fc.assert(
       fc.property(fc.uint8Array({ maxLength: 10 }), (bytes) => {
         const reader = new Reader(bytes);
         const value = readOrRefusal(() => reader.varint());
@@ -96,8 +96,8 @@ describe('Writer', () => {
     return reader[kind]();
   }
 
-  it("a writer's values are read back in order, whatever its initial size", () => {
-    fc.assert(
+  it("a writer's values are read back in order, whatever its initial size", async () => {
+    await fc.assert(
       fc.property(fc.array(op), fc.nat({ max: 9 }), (ops, initialBytes) => {
         const writer = new Writer(initialBytes);
         for (const one of ops) write(writer, one);
@@ -159,8 +159,8 @@ describe('Reader', () => {
 });
 
 describe('byte helpers', () => {
-  it('any bytes survive conversion to a binary string, and convert to hex', () => {
-    fc.assert(
+  it('any bytes survive conversion to a binary string, and convert to hex', async () => {
+    await fc.assert(
       fc.property(fc.uint8Array(), (bytes) => {
         expect(fromLatin1(latin1(bytes))).toEqual(bytes);
         expect(toHex(bytes)).toBe(Buffer.from(bytes).toString('hex'));
@@ -168,9 +168,9 @@ describe('byte helpers', () => {
     );
   });
 
-  it('equalBytes agrees with comparing the hex strings', () => {
+  it('equalBytes agrees with comparing the hex strings', async () => {
     const few = fc.uint8Array({ maxLength: 2, max: 2 });
-    fc.assert(
+    await fc.assert(
       fc.property(few, few, (a, b) => {
         expect(equalBytes(a, b)).toBe(toHex(a) === toHex(b));
       }),

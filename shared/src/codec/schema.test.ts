@@ -68,16 +68,16 @@ const anything: fc.Arbitrary<Infer<typeof everything>> = fc.record({
 });
 
 describe('all schema types', () => {
-  it('every schema type reads what it wrote', () => {
-    fc.assert(
+  it('every schema type reads what it wrote', async () => {
+    await fc.assert(
       fc.property(anything, (value) => {
         expect(decode(everything, encode(everything, value))).toEqual(value);
       }),
     );
   });
 
-  it('a schema refuses bytes that are cut short at any position', () => {
-    fc.assert(
+  it('a schema refuses bytes that are cut short at any position', async () => {
+    await fc.assert(
       fc.property(anything, (value) => {
         for (const prefix of truncations(encode(everything, value))) {
           expect(() => decode(everything, prefix)).toThrow(DecodeError);
@@ -87,8 +87,8 @@ describe('all schema types', () => {
     );
   });
 
-  it('a schema refuses a trailing byte', () => {
-    fc.assert(
+  it('a schema refuses a trailing byte', async () => {
+    await fc.assert(
       fc.property(anything, fc.nat({ max: 255 }), (value, extra) => {
         const encoded = Uint8Array.from([...encode(everything, value), extra]);
         expect(() => decode(everything, encoded)).toThrow('trailing bytes');
@@ -97,14 +97,14 @@ describe('all schema types', () => {
     );
   });
 
-  it('arbitrary bytes are refused or decode to a value with exactly that encoding', () => {
+  it('arbitrary bytes are refused or decode to a value with exactly that encoding', async () => {
     // Include valid encodings with one byte changed: they get further than noise does.
     const nearly = fc.tuple(anything, fc.nat(), fc.nat({ max: 255 })).map(([value, at, byte]) => {
       const encoded = encode(everything, value);
       encoded[at % encoded.length] = byte;
       return encoded;
     });
-    fc.assert(
+    await fc.assert(
       fc.property(fc.oneof(nearly, fc.uint8Array({ maxLength: 80 })), (input) => {
         const value = readOrRefusal(() => decode(everything, input));
         if (value instanceof DecodeError) return;

@@ -617,13 +617,13 @@ describe('foreign and malformed frames', () => {
     expect(rig.log).toEqual(['begin', 'handle heartbeat', 'commit']);
   });
 
-  it('arbitrary bytes from the bus never make the host throw', () => {
+  it('arbitrary bytes from the bus never make the host throw', async () => {
     const damaged = fc
       .tuple(fc.nat(), fc.nat({ max: 255 }), fc.nat())
       .map(([at, byte, cut]) =>
         good.with(at % good.length, byte).subarray(0, cut % 3 === 0 ? cut % good.length : undefined),
       );
-    fc.assert(
+    await fc.assert(
       fc.property(
         fc.array(fc.oneof(damaged, fc.uint8Array({ maxLength: 200 })), { maxLength: 20 }),
         (frames) => {
@@ -819,10 +819,10 @@ describe('duplicate frames (rule 14)', () => {
     expect(handled(rig)).toEqual(['handle read', 'handle merge']);
   });
 
-  it('among reordered and duplicated frames, each is handled exactly once', () => {
+  it('among reordered and duplicated frames, each is handled exactly once', async () => {
     const order = fc.uniqueArray(fc.nat({ max: 60_000 }), { minLength: 1, maxLength: 200, size: 'max' });
-    fc.assert(
-      fc.property(order, fc.infiniteStream(fc.nat()), (numbers, picks) => {
+    await fc.assert(
+      fc.property(order, fc.iterator(fc.nat(), { minLength: Infinity }), (numbers, picks) => {
         const rig = new Rig().started();
         const repeats = numbers.flatMap((number, i) => {
           const again = numbers[Number(picks.next().value) % (i + 1)] ?? number;

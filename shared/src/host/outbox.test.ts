@@ -107,11 +107,11 @@ describe('full frames', () => {
     expect(frames.map(ids)).toEqual([[0, 1], [2, 3], [4]]);
   });
 
-  it('an outbox keeps frames within the size limit and loses no message', () => {
+  it('an outbox keeps frames within the size limit and loses no message', async () => {
     const sizes = fc.array(fc.oneof(fc.nat({ max: 100 }), fc.nat({ max: 600_000 }), fc.constant(1_031_000)), {
       maxLength: 30,
     });
-    fc.assert(
+    await fc.assert(
       fc.property(sizes, (bytes) => {
         const { box, frames } = outbox();
         bytes.forEach((size, id) => box.add(toP, merge(id, size)));
@@ -153,7 +153,7 @@ describe('undelivered frames', () => {
     expect(found[0]?.to).toEqual(b);
   });
 
-  it("a frame's token is the unique number in its header", () => {
+  it("a frame's token is the unique number in its header", async () => {
     const step = fc.oneof(
       fc.record({
         to: fc.constantFrom('p', 'q', 'r'),
@@ -162,7 +162,7 @@ describe('undelivered frames', () => {
       }),
       fc.constantFrom('flush', 'discard', 'epoch'),
     );
-    fc.assert(
+    await fc.assert(
       fc.property(fc.array(step, { maxLength: 40, size: 'max' }), (steps) => {
         const { box, frames } = outbox();
         steps.forEach((action, id) => {

@@ -34,9 +34,9 @@ const jumps = fc.oneof(
 const starts = fc.constantFrom(0, 1, WINDOW - 20, 2 ** 31 - 20, 2 ** 32 - 20, 2 ** 32 + WINDOW - 20, 2 ** 52);
 
 describe('duplicate detection', () => {
-  it('a replay window detects exactly the duplicates within it, and treats older numbers as seen', () => {
+  it('a replay window detects exactly the duplicates within it, and treats older numbers as seen', async () => {
     const seen = { first: 0, copy: 0, old: 0 };
-    fc.assert(
+    await fc.assert(
       fc.property(starts, fc.array(jumps, { maxLength: 120, size: 'max' }), (start, moves) => {
         const window = new ReplayWindow();
         const model = new Model();
@@ -54,12 +54,12 @@ describe('duplicate detection', () => {
     expect(Math.min(...Object.values(seen))).toBeGreaterThan(cases(100));
   });
 
-  it('each sender has its own replay window', () => {
+  it('each sender has its own replay window', async () => {
     const steps = fc.array(fc.record({ boot: fc.constantFrom(A, B, 'CCCCCCCCCCC'), jump: jumps }), {
       maxLength: 80,
       size: 'max',
     });
-    fc.assert(
+    await fc.assert(
       fc.property(steps, (moves) => {
         const window = new ReplayWindow();
         const models = new Map<string, Model>();

@@ -34,11 +34,11 @@ describe('TimerQueue', () => {
     expect(drained(queue)).toEqual(Array.from({ length: 50 }, (_, i) => i + 1));
   });
 
-  it('a timer queue behaves like a stable sort under any pushes and pops', () => {
+  it('a timer queue behaves like a stable sort under any pushes and pops', async () => {
     const steps = fc.array(
       fc.oneof({ weight: 3, arbitrary: fc.nat({ max: 20 }) }, fc.record({ popAt: fc.nat({ max: 20 }) })),
     );
-    fc.assert(
+    await fc.assert(
       fc.property(steps, (operations) => {
         const queue = new TimerQueue<number>();
         let model: { readonly dueMs: number; readonly item: number }[] = [];

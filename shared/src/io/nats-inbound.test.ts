@@ -39,8 +39,8 @@ const anyUnit: fc.Arbitrary<{ readonly text: string; readonly diverted?: string 
   anyPayload.map((payload) => ({ text: `HMSG a.b ${DIVERTED} 0 ${payload.length}\r\n${payload}\r\n` })),
 );
 
-it('diverted payloads and the rest of a NATS stream arrive whole and in order, however it is cut into chunks', () => {
-  fc.assert(
+it('diverted payloads and the rest of a NATS stream arrive whole and in order, however it is cut into chunks', async () => {
+  await fc.assert(
     fc.property(fc.array(anyUnit), fc.array(fc.nat(25), { size: 'medium' }), (units, sizes) => {
       const rest = units.filter(({ diverted }) => diverted === undefined);
       expect(split(units.map(({ text }) => text).join(''), sizes)).toEqual({

@@ -102,7 +102,7 @@ const pass = (ms: number) => vi.advanceTimersByTimeAsync(ms);
 it('wherever the processes are when NATS splits, all reach a majority within 5 s, and then none moves', async () => {
   const place = fc.record({ server: fc.nat(2), phaseMs: fc.nat(999) });
   await fc.assert(
-    fc.asyncProperty(
+    fc.property(
       fc.array(place, { minLength: 3, maxLength: 9 }),
       fc.array(place, { minLength: 1, maxLength: 2 }),
       fc.constantFrom([1, 0, 0], [0, 1, 2]),

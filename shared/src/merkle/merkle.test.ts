@@ -25,8 +25,8 @@ const words: fc.Arbitrary<Words128> = fc.tuple(word, word, word, word);
 const digest = fc.uint8Array({ minLength: 16, maxLength: 16 }).map((bytes) => String.fromCharCode(...bytes));
 
 describe('ranges', () => {
-  it('the children of a range cover it without gap or overlap', () => {
-    fc.assert(
+  it('the children of a range cover it without gap or overlap', async () => {
+    await fc.assert(
       fc.property(vnodes, prefix, fc.nat({ max: LEVEL_MAX - 1 }), (q, at, level) => {
         const range = rangeOf(at, level, q);
         const [first, end] = prefixesOf(range, q);
@@ -42,8 +42,8 @@ describe('ranges', () => {
     );
   });
 
-  it('a range of any level has integer bounds and is found from its first and last prefix', () => {
-    fc.assert(
+  it('a range of any level has integer bounds and is found from its first and last prefix', async () => {
+    await fc.assert(
       fc.property(vnodes, prefix, (q, at) => {
         for (let level = 0; level <= LEVEL_MAX; level++) {
           const range = rangeOf(at, level, q);
@@ -67,8 +67,8 @@ describe('ranges', () => {
 
 describe('row hashes', () => {
   // @rule 25
-  it("a row's hash depends on both its position and its state", () => {
-    fc.assert(
+  it("a row's hash depends on both its position and its state", async () => {
+    await fc.assert(
       fc.property(prefix, prefix, digest, digest, (a, b, x, y) => {
         const isSame = isEmptyHash(xor(rowHash(a, x), rowHash(b, x)));
         expect(isSame).toBe(a === b);
@@ -77,8 +77,8 @@ describe('row hashes', () => {
     );
   });
 
-  it('a short hash is a prefix of the full hash, which loses no bits', () => {
-    fc.assert(
+  it('a short hash is a prefix of the full hash, which loses no bits', async () => {
+    await fc.assert(
       fc.property(words, (hash) => {
         expect(fullHash(hash)).toHaveLength(16);
         expect(fullHash(hash).startsWith(shortHash(hash))).toBe(true);
@@ -91,8 +91,8 @@ describe('row hashes', () => {
 });
 
 describe('MerkleTree', () => {
-  it('every node of a Merkle tree is the XOR of the leaves below it', () => {
-    fc.assert(
+  it('every node of a Merkle tree is the XOR of the leaves below it', async () => {
+    await fc.assert(
       fc.property(fc.array(fc.tuple(fc.nat({ max: LEAVES - 1 }), words), { maxLength: 50 }), (rows) => {
         const tree = new MerkleTree();
         for (const [leaf, row] of rows) tree.toggle(leaf, row);
@@ -108,8 +108,8 @@ describe('MerkleTree', () => {
     );
   });
 
-  it('toggling a row twice removes it from a Merkle tree', () => {
-    fc.assert(
+  it('toggling a row twice removes it from a Merkle tree', async () => {
+    await fc.assert(
       fc.property(fc.nat({ max: LEAVES - 1 }), words, words, (leaf, stays, goes) => {
         const tree = new MerkleTree();
         for (const row of [goes, stays, goes]) tree.toggle(leaf, row);

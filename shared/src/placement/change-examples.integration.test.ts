@@ -135,9 +135,9 @@ describe('replacing a dead member while slots move', () => {
     rows.map((row) => row.map((owner) => (owner === name ? by.name : owner)));
 
   // @rule 10
-  it("a dead member's replacement takes over its slots, and the running change continues", () => {
+  it("a dead member's replacement takes over its slots, and the running change continues", async () => {
     let replaced = 0;
-    everyChangeRun(({ waves }) => {
+    await everyChangeRun(({ waves }) => {
       for (const document of waves.flatMap(({ filling, switching }) => [filling, switching])) {
         for (const { name, state } of document.members) {
           let after: Topology;

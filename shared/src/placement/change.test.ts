@@ -52,8 +52,8 @@ const pairsOf = (topology: Topology) => {
 };
 
 describe('random membership changes', { timeout: 30_000 }, () => {
-  it('every step of a change is a valid topology with the next epoch, and survives encoding', () => {
-    everyChangeRun((run) => {
+  it('every step of a change is a valid topology with the next epoch, and survives encoding', async () => {
+    await everyChangeRun((run) => {
       const { before, waves } = run;
       const documents = documentsOf(run);
       for (const document of [...documents, ...waves.map(({ filling }) => cancelChange(filling))]) {
@@ -69,8 +69,8 @@ describe('random membership changes', { timeout: 30_000 }, () => {
     });
   });
 
-  it('a change reads the old owners while filling and the new owners after the switch', () => {
-    everyChangeRun(({ waves, after: end }) => {
+  it('a change reads the old owners while filling and the new owners after the switch', async () => {
+    await everyChangeRun(({ waves, after: end }) => {
       for (const { before, filling, switching, after } of waves) {
         expect(ownersOf(filling)).toEqual(ownersOf(before));
         expect(ownersOf(switching)).toEqual(ownersOf(after));
@@ -81,14 +81,14 @@ describe('random membership changes', { timeout: 30_000 }, () => {
     });
   });
 
-  it('a moving slot has the same two nodes in both phases', () => {
-    everyChangeRun(({ waves }) => {
+  it('a moving slot has the same two nodes in both phases', async () => {
+    await everyChangeRun(({ waves }) => {
       for (const { filling, switching } of waves) expect(pairsOf(switching)).toEqual(pairsOf(filling));
     });
   });
 
-  it('an owner that stays keeps its slot through every step of a change', () => {
-    everyChangeRun((run) => {
+  it('an owner that stays keeps its slot through every step of a change', async () => {
+    await everyChangeRun((run) => {
       const next = ownersOf(run.after);
       for (const document of documentsOf(run)) {
         for (const [vnode, row] of ownersOf(run.before).entries()) {
@@ -103,9 +103,9 @@ describe('random membership changes', { timeout: 30_000 }, () => {
   });
 
   // @rule 10
-  it("each wave leaves a majority of every vnode's slots untouched (rule 10)", () => {
+  it("each wave leaves a majority of every vnode's slots untouched (rule 10)", async () => {
     let laterWaves = 0;
-    everyChangeRun((run) => {
+    await everyChangeRun((run) => {
       laterWaves += run.waves.length - 1;
       const { replicas } = run.before;
       for (const document of documentsOf(run)) {
@@ -122,7 +122,7 @@ describe('random membership changes', { timeout: 30_000 }, () => {
     expect(laterWaves).toBeGreaterThan(cases(5));
   });
 
-  it('owners that span N zones before and after a change do so at every step', () => {
+  it('owners that span N zones before and after a change do so at every step', async () => {
     const three = clusterOf(3);
     const before = {
       ...three,
@@ -130,7 +130,7 @@ describe('random membership changes', { timeout: 30_000 }, () => {
     };
     const zones = fc.array(fc.constantFrom('x', 'y', 'z'), { minLength: 2, maxLength: 5 });
     let laterWaves = 0;
-    fc.assert(
+    await fc.assert(
       fc.property(zones, (drawn) => {
         const newcomers = drawn.map((zone, i) => pod(must(NAMES[3 + i], 'a name'), { zone }));
         const grown = runChange(before, { kind: 'join', members: newcomers });
@@ -145,8 +145,8 @@ describe('random membership changes', { timeout: 30_000 }, () => {
     expect(laterWaves).toBeGreaterThan(cases(50));
   });
 
-  it('new members are joining and departing ones leaving during a change, and all are active after it', () => {
-    everyChangeRun(({ before, filling, waves, after }) => {
+  it('new members are joining and departing ones leaving during a change, and all are active after it', async () => {
+    await everyChangeRun(({ before, filling, waves, after }) => {
       const [old, next] = [membersOf(before), membersOf(after)];
       expect(membersOf(filling)).toEqual([...new Set([...old, ...next])].toSorted());
       const states = filling.members.map(({ name }) =>
@@ -162,8 +162,8 @@ describe('random membership changes', { timeout: 30_000 }, () => {
     });
   });
 
-  it("a change ends with the planner's placement and makes no extra copy", () => {
-    everyChangeRun(
+  it("a change ends with the planner's placement and makes no extra copy", async () => {
+    await everyChangeRun(
       ({ before, filling, waves, after }) => {
         const plan = planned(before, membersOf(after), after);
         expect(sorted(ownersOf(after))).toEqual(sorted(plan));
@@ -198,15 +198,15 @@ describe('random membership changes', { timeout: 30_000 }, () => {
     );
   });
 
-  it('cancelling the first wave restores the previous members, owners and weights', () => {
-    everyChangeRun(({ before, filling }) => {
+  it('cancelling the first wave restores the previous members, owners and weights', async () => {
+    await everyChangeRun(({ before, filling }) => {
       expect(cancelChange(filling)).toEqual({ ...before, epoch: filling.epoch + 1 });
     });
   });
 
-  it('cancelling a later wave keeps all members and the slots already moved', () => {
+  it('cancelling a later wave keeps all members and the slots already moved', async () => {
     let seen = 0;
-    everyChangeRun(({ before, waves }) => {
+    await everyChangeRun(({ before, waves }) => {
       for (const { filling } of waves.slice(1)) {
         seen++;
         const left = cancelChange(filling);
@@ -220,8 +220,8 @@ describe('random membership changes', { timeout: 30_000 }, () => {
     expect(seen).toBeGreaterThan(cases(5));
   });
 
-  it("a replacement moves the old member's slots to the new one and nothing else", () => {
-    everyChangeRun(
+  it("a replacement moves the old member's slots to the new one and nothing else", async () => {
+    await everyChangeRun(
       ({ change, before, filling, waves, after }) => {
         if (change.kind !== 'replace') return;
         expect(waves).toHaveLength(1);
@@ -236,9 +236,9 @@ describe('random membership changes', { timeout: 30_000 }, () => {
     );
   });
 
-  it('replacing a dead member, or a weight change that moves nothing, keeps all slots and takes one epoch', () => {
+  it('replacing a dead member, or a weight change that moves nothing, keeps all slots and takes one epoch', async () => {
     const seen = { replace: 0, weight: 0 };
-    fc.assert(
+    await fc.assert(
       fc.property(aSequence, (sequence) => {
         for (const { change, before, after } of runSequence(sequence).singleSteps) {
           expect(validateTopology(after)).toBeUndefined();
@@ -274,9 +274,9 @@ describe('random membership changes', { timeout: 30_000 }, () => {
     expect(Math.min(seen.replace, seen.weight)).toBeGreaterThan(10);
   });
 
-  it('every refusal reason fits a changeResponse', () => {
+  it('every refusal reason fits a changeResponse', async () => {
     const reasons = new Set<string>();
-    fc.assert(
+    await fc.assert(
       fc.property(aSequence, (sequence) => {
         for (const reason of runSequence(sequence).refusals) reasons.add(reason);
       }),
@@ -322,13 +322,13 @@ describe('arbitrary change requests', { timeout: 30_000 }, () => {
     withAllRefilled,
   ];
 
-  it('any change request in any phase yields a valid topology or a refusal', () => {
+  it('any change request in any phase yields a valid topology or a refusal', async () => {
     const seen = { documents: 0, refusals: 0 };
     const anyRequests = fc.array(fc.tuple(anything, fc.constantFrom(...steps)), {
       minLength: 1,
       maxLength: 8,
     });
-    fc.assert(
+    await fc.assert(
       fc.property(aCluster, anyRequests, (cluster, requests) => {
         let topology = cluster;
         for (const [change, step] of requests) {

@@ -66,8 +66,8 @@ function* allFlows(edges: readonly Edge[], sources: readonly number[]): Generato
 }
 
 describe('min-cost flow', () => {
-  it('the flow is maximal, and no flow of that size is cheaper', () => {
-    fc.assert(
+  it('the flow is maximal, and no flow of that size is cheaper', async () => {
+    await fc.assert(
       fc.property(smallNetwork, (edges) => {
         const network = build(edges);
         const sent = network.maximise(SOURCE);
@@ -88,8 +88,8 @@ describe('min-cost flow', () => {
     );
   });
 
-  it("a second source keeps the first source's flow, at the least combined cost", () => {
-    fc.assert(
+  it("a second source keeps the first source's flow, at the least combined cost", async () => {
+    await fc.assert(
       fc.property(smallNetwork, (edges) => {
         const network = build(edges);
         const first = network.maximise(SOURCE);

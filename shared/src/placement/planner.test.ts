@@ -40,7 +40,7 @@ const nodesByZone = (members: readonly PlannedMember[]) => Map.groupBy(members, 
 function zoneLimits(members: readonly PlannedMember[], seats: number): Map<string, number> {
   const zones = nodesByZone(members);
   const dealt = new Map<string, number>();
-  for (let left = seats; left > 0; ) {
+  for (let left = seats; left > 0;) {
     for (const [zone, nodes] of zones) {
       const has = dealt.get(zone) ?? 0;
       if (left === 0 || has === nodes.length) continue;
@@ -235,8 +235,8 @@ function planAll(
 }
 
 describe('random placements', { timeout: 30_000 }, () => {
-  it('a placement spreads zones, balances replicas and leads, and moves no replica that could stay', () => {
-    fc.assert(
+  it('a placement spreads zones, balances replicas and leads, and moves no replica that could stay', async () => {
+    await fc.assert(
       fc.property(sequences, vnodes, (sequence, ringSize) => {
         for (const step of planAll(sequence, ringSize)) expect(brokenGuarantees(step)).toEqual([]);
       }),
@@ -244,7 +244,7 @@ describe('random placements', { timeout: 30_000 }, () => {
     );
   });
 
-  it('the planner meets its guarantees starting from an arbitrary placement', () => {
+  it('the planner meets its guarantees starting from an arbitrary placement', async () => {
     const chaos = cluster.chain(({ members, replicas }) =>
       fc.record({
         members: fc.constant(members),
@@ -257,7 +257,7 @@ describe('random placements', { timeout: 30_000 }, () => {
         ),
       }),
     );
-    fc.assert(
+    await fc.assert(
       fc.property(chaos, ({ members, replicas, before }) => {
         expect(brokenGuarantees(plan(before, members, { vnodes: 64, replicas }))).toEqual([]);
       }),
@@ -265,7 +265,7 @@ describe('random placements', { timeout: 30_000 }, () => {
     );
   });
 
-  it('a placement does not depend on the order of the members', () => {
+  it('a placement does not depend on the order of the members', async () => {
     const shuffled = cluster.chain(({ members, replicas }) =>
       fc.record({
         members: fc.constant(members),
@@ -273,7 +273,7 @@ describe('random placements', { timeout: 30_000 }, () => {
         others: fc.shuffledSubarray(members, { minLength: members.length }),
       }),
     );
-    fc.assert(
+    await fc.assert(
       fc.property(shuffled, vnodes, ({ members, others, replicas }, ringSize) => {
         const size = { vnodes: ringSize, replicas };
         const first = planPlacement(undefined, members, size);
@@ -286,8 +286,8 @@ describe('random placements', { timeout: 30_000 }, () => {
     );
   });
 
-  it('replanning an unchanged cluster changes nothing', () => {
-    fc.assert(
+  it('replanning an unchanged cluster changes nothing', async () => {
+    await fc.assert(
       fc.property(sequences, vnodes, (sequence, ringSize) => {
         const { after, members, replicas } = planAll(sequence, ringSize).at(-1)!;
         expect(planPlacement(after, members, { vnodes: ringSize, replicas })).toEqual(after);
@@ -387,8 +387,8 @@ describe('comparison with exhaustive search', { timeout: 30_000 }, () => {
     ),
   });
 
-  it("no valid placement needs fewer moves or fewer slot swaps than the planner's", () => {
-    fc.assert(
+  it("no valid placement needs fewer moves or fewer slot swaps than the planner's", async () => {
+    await fc.assert(
       fc.property(tiny, ({ sequence, ringSize }) => {
         for (const step of planAll(sequence, ringSize)) {
           expect(movesOf(step)).toBe(fewestMoves(step));
@@ -408,8 +408,8 @@ describe('one zone of equal nodes', { timeout: 30_000 }, () => {
     ringSize: fc.constantFrom(16, 64, 256),
   });
 
-  it("among equal nodes, a join moves only the new node's share", () => {
-    fc.assert(
+  it("among equal nodes, a join moves only the new node's share", async () => {
+    await fc.assert(
       fc.property(equals, ({ nodes, replicas, ringSize }) => {
         const size = { vnodes: ringSize, replicas };
         const before = planPlacement(undefined, equalNodes(nodes), size);
@@ -421,8 +421,8 @@ describe('one zone of equal nodes', { timeout: 30_000 }, () => {
     );
   });
 
-  it('among equal nodes, a leave moves exactly what the leaving node held', () => {
-    fc.assert(
+  it('among equal nodes, a leave moves exactly what the leaving node held', async () => {
+    await fc.assert(
       fc.property(equals, fc.nat(), ({ nodes, replicas, ringSize }, pick) => {
         fc.pre(nodes > replicas);
         const size = { vnodes: ringSize, replicas };

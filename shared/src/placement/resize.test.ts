@@ -47,8 +47,8 @@ function otherSide({ members, owners, move }: Topology): string[][] {
   );
 }
 
-it('a change of N ends in the placement that the planner gives the new N and the zones', () => {
-  forAllChanges((before, replicas) => {
+it('a change of N ends in the placement that the planner gives the new N and the zones', async () => {
+  await forAllChanges((before, replicas) => {
     const { after } = runChange(before, to(replicas));
     const names = before.members.map(({ name }) => name);
     expect(after.replicas).toBe(replicas);
@@ -57,8 +57,8 @@ it('a change of N ends in the placement that the planner gives the new N and the
 });
 
 // @rule 38
-it('each phase of a change of N writes to the owners that the other phase reads', () => {
-  forAllChanges((before, replicas) => {
+it('each phase of a change of N writes to the owners that the other phase reads', async () => {
+  await forAllChanges((before, replicas) => {
     const { filling, switching } = runChange(before, to(replicas));
     expect(filling.replicas).toEqual(before.replicas);
     expect(filling.owners).toEqual(before.owners);
@@ -69,15 +69,15 @@ it('each phase of a change of N writes to the owners that the other phase reads'
   });
 });
 
-it('every topology of a change of N survives encoding', () => {
-  forAllChanges((before, replicas) => {
+it('every topology of a change of N survives encoding', async () => {
+  await forAllChanges((before, replicas) => {
     for (const topology of documentsOf(runChange(before, to(replicas))))
       expect(decodeTopology(encodeTopology(topology))).toEqual(topology);
   });
 });
 
-it('cancelling a change of N leaves every owner in its slot', () => {
-  forAllChanges((before, replicas) => {
+it('cancelling a change of N leaves every owner in its slot', async () => {
+  await forAllChanges((before, replicas) => {
     expect(cancelChange(beginChange(before, to(replicas)))).toEqual({ ...before, epoch: before.epoch + 2 });
   });
 });

@@ -9,6 +9,7 @@ import { BODY_BYTES_MAX, CONTEXT_BYTES_MAX, FRAME_BYTES_MAX, FRAME_MESSAGES_MAX 
 import { type Message, MESSAGE_SCHEMAS, type MessageKind, schemaByTag, schemaOf } from './message.ts';
 import { anyHeader, anyKinds, anyMessage, withoutTail } from '../../testing/messages.ts';
 import { PROTOCOL_VERSION } from './version.ts';
+import { sampleOf } from '../../testing/sample.ts';
 
 const HEADER: FrameHeader = {
   cluster: 'cluster!',
@@ -37,13 +38,13 @@ const after = (...parts: readonly Uint8Array[]) =>
   Uint8Array.of(...HEAD, ...parts.flatMap((part) => [...part]));
 const bodyOf = (message: Message) => frameOf(HEADER, message).subarray(HEAD.length + 5);
 const kinds = Object.keys(anyKinds) as MessageKind[];
-const samples = kinds.map((kind) =>
-  withoutTail(must(fc.sample<Message>(anyKinds[kind], { numRuns: 1, seed: 42 })[0], 'one')),
+const samples = await Promise.all(
+  kinds.map(async (kind) => withoutTail(await sampleOf<Message>(anyKinds[kind], 42))),
 );
 
 describe('frames', () => {
-  it.each(kinds)('any %s message survives a frame', (kind) => {
-    fc.assert(
+  it.each(kinds)('any %s message survives a frame', async (kind) => {
+    await fc.assert(
       fc.property(anyHeader, anyKinds[kind], (header, message) => {
         const frame = decodeFrame(frameOf(header, message));
         expect(frame).toEqual({ header, messages: [message] });
@@ -52,8 +53,8 @@ describe('frames', () => {
     );
   });
 
-  it('a frame carries many messages of all kinds, in order', () => {
-    fc.assert(
+  it('a frame carries many messages of all kinds, in order', async () => {
+    await fc.assert(
       fc.property(anyHeader, fc.array(anyMessage, { maxLength: 20 }), (header, messages) => {
         const bytes = frameOf(header, ...messages);
         const frame = decodeFrame(bytes);
@@ -131,7 +132,7 @@ describe('frames with excess content', () => {
     (tag) => schemaByTag(tag) === undefined && !fieldTags.has(tag),
   );
 
-  it("a frame's messages with unknown tags are skipped and the others are read", () => {
+  it("a frame's messages with unknown tags are skipped and the others are read", async () => {
     expect(unknown.length).toBe(256 - kinds.length - fieldTags.size);
     for (const tag of unknown) {
       const bytes = after(
@@ -142,7 +143,7 @@ describe('frames with excess content', () => {
       );
       expect(decodeFrame(bytes).messages).toEqual([heartbeat(1), heartbeat(2)]);
     }
-    fc.assert(
+    await fc.assert(
       fc.property(fc.array(fc.tuple(anyMessage, fc.constantFrom(...unknown), fc.uint8Array())), (parts) => {
         const bytes = after(
           ...parts.flatMap(([message, tag, body]) => [
@@ -256,8 +257,8 @@ describe('frame size', () => {
     expect(decodeFrame(builder.finish()).messages).toEqual([heartbeat(1), heartbeat(2)]);
   });
 
-  it('a frame has room for a put with the largest value, context and key', () => {
-    const [lead] = fc.sample(anyKinds.lead, { numRuns: 1, seed: 1 });
+  it('a frame has room for a put with the largest value, context and key', async () => {
+    const lead = await sampleOf(anyKinds.lead, 1);
     const writes = Array.from({ length: Math.floor(CONTEXT_BYTES_MAX / 17) }, (_, i) => ({
       writeId: String(i).padStart(16, '#'),
       singleAttempt: false,
@@ -351,9 +352,9 @@ describe('arbitrary bytes', () => {
     );
   const inputs = fc.oneof(fc.uint8Array({ maxLength: 200 }), damaged, behindATag);
 
-  it('arbitrary bytes either throw a DecodeError or decode to a frame that re-encodes consistently', () => {
+  it('arbitrary bytes either throw a DecodeError or decode to a frame that re-encodes consistently', async () => {
     const seen = { read: 0, refused: 0 };
-    fc.assert(
+    await fc.assert(
       fc.property(inputs, (bytes) => {
         const read = readOrRefusal(() => decodeFrame(bytes));
         if (read instanceof DecodeError) {

@@ -12,9 +12,9 @@ const anyEvent = fc.oneof(
 );
 
 // @rule 3, 13
-it('a reassembled response is exactly one that was sent, under loss, reordering, duplicates and restarts', () => {
+it('a reassembled response is exactly one that was sent, under loss, reordering, duplicates and restarts', async () => {
   let completed = 0;
-  fc.assert(
+  await fc.assert(
     fc.property(fc.array(anyEvent, { maxLength: 60, size: 'max' }), (events) => {
       let boot = 0;
       let answered = new DuplicateFilter();

@@ -1,18 +1,22 @@
-import * as fc from 'fast-check';
 import { expect, it } from 'vitest';
 import { anyKinds } from '../../testing/messages.ts';
-import { must } from '../assert.ts';
 import { canCommit, coordinatorHeartbeat, laneFor, OWN_CAPABILITIES, Peer, termsOf } from './peer.ts';
+import { sampleOf } from '../../testing/sample.ts';
 
-const one = <T>(any: fc.Arbitrary<T>): T => must(fc.sample(any, { numRuns: 1, seed: 1 })[0], 'a sample');
 const ACK = {
-  ...one(anyKinds.heartbeatAck),
+  ...(await sampleOf(anyKinds.heartbeatAck, 1)),
   liveKeys: undefined,
   capabilities: undefined,
   canCommit: undefined,
 };
 const HEARTBEAT = { kind: 'heartbeat', id: 0, sentMs: 0 } as const;
-const PROPOSAL = { ...one(anyKinds.propose), writer: 'a writer', lane: 0, sequence: 0, terms: undefined };
+const PROPOSAL = {
+  ...(await sampleOf(anyKinds.propose, 1)),
+  writer: 'a writer',
+  lane: 0,
+  sequence: 0,
+  terms: undefined,
+};
 const ALL = ['touch', 'browse', 'resize', 'removal', 'receiptTerms'] as const;
 
 function peerAfter(...messages: Parameters<Peer['learn']>[0][]): Peer {
@@ -31,7 +35,7 @@ it.each([
   ["only today's heartbeat id", ['resize', 'removal'], [{ ...HEARTBEAT, id: coordinatorHeartbeat(0).id }]],
   ['an ack without a tail', [], [ACK]],
   ['a count of keys once', ['touch', 'browse'], [{ ...ACK, liveKeys: { keys: 0 } }, ACK]],
-  ['the response to a probe', ['touch', 'browse'], [one(anyKinds.releaseResponse)]],
+  ['the response to a probe', ['touch', 'browse'], [await sampleOf(anyKinds.releaseResponse, 1)]],
 ] as const)('a peer that has sent %s can do %j', (_, expected, messages) => {
   const peer = peerAfter(...messages);
   expect(ALL.filter((capability) => peer.can(capability))).toEqual(expected);

@@ -1,11 +1,10 @@
-import * as fc from 'fast-check';
 import { expect, it } from 'vitest';
 import { anyKinds, withoutTail } from '../../testing/messages.ts';
 import { RELEASES } from '../../testing/releases.ts';
-import { must } from '../assert.ts';
 import { toHex } from '../codec/bytes.ts';
 import { decodeFrame, type Frame, FrameBuilder } from './frame.ts';
 import { type Message, wireLayout } from './message.ts';
+import { sampleOf } from '../../testing/sample.ts';
 
 // Two releases share a cluster during an upgrade. tools/scripts/record-release.ts records the frames
 // that each release has added.
@@ -60,10 +59,8 @@ it.each(RELEASES)(
   },
 );
 
-it.each(FIELDS)('a released %s %s a %s is its field, with the same bytes', (name, side, kind) => {
-  const message = withoutTail(
-    must(fc.sample<Message>(anyKinds[kind], { numRuns: 1, seed: 1 })[0], 'a sample'),
-  );
+it.each(FIELDS)('a released %s %s a %s is its field, with the same bytes', async (name, side, kind) => {
+  const message = withoutTail(await sampleOf<Message>(anyKinds[kind], 1));
   const recorded = RELEASES.flatMap(({ frames }) => frames).filter((frame) => frame.kind === name);
   expect(recorded).not.toEqual([]);
   for (const { hex, says } of recorded) {

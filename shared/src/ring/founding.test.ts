@@ -158,8 +158,8 @@ const configs = fc
   );
 
 describe('epoch 1', () => {
-  it('epoch 1 is a valid topology with exactly the configured members, active and on their roster disks', () => {
-    fc.assert(
+  it('epoch 1 is a valid topology with exactly the configured members, active and on their roster disks', async () => {
+    await fc.assert(
       fc.property(configs, (config) => {
         const roster = config.members.map((_, i) => disk(i + 1));
         const topology = foundTopology(KEY, config, roster);

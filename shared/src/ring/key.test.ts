@@ -7,8 +7,8 @@ import { checkFullKey, fullKey, splitKey } from './key.ts';
 const bucket = fc.uint8Array({ minLength: 1, maxLength: BUCKET_BYTES_MAX });
 const key = fc.uint8Array({ minLength: 1, maxLength: KEY_BYTES_MAX });
 
-it('a full key splits into the bucket and key that made it', () => {
-  fc.assert(
+it('a full key splits into the bucket and key that made it', async () => {
+  await fc.assert(
     fc.property(bucket, key, (b, k) => {
       const full = fullKey(b, k);
       expect(() => checkFullKey(full)).not.toThrow();

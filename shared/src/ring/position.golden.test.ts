@@ -110,14 +110,14 @@ describe('the ring', () => {
   const word = fc.oneof(fc.nat({ max: 2 ** 32 - 1 }), fc.constantFrom(0, 1, 2 ** 31, 2 ** 32 - 1));
   const position: fc.Arbitrary<RingPosition> = fc.tuple(word, word, word, word);
 
-  it('prefixes and vnodes sort in the same order as positions', () => {
+  it('prefixes and vnodes sort in the same order as positions', async () => {
     // Positions that share a first word, too: those differ low in the prefix or below it.
     const pair = fc
       .tuple(position, position, fc.boolean())
       .map(([a, b, near]): [RingPosition, RingPosition] => {
         return [a, near ? [a[0], b[1], b[2], b[3]] : b];
       });
-    fc.assert(
+    await fc.assert(
       fc.property(pair, ([a, b]) => {
         const [low, high] = positionHex(a) <= positionHex(b) ? [a, b] : [b, a];
         expect(prefixOf(low)).toBeLessThanOrEqual(prefixOf(high));
@@ -129,8 +129,8 @@ describe('the ring', () => {
     );
   });
 
-  it('a prefix is the top 52 bits of the position', () => {
-    fc.assert(
+  it('a prefix is the top 52 bits of the position', async () => {
+    await fc.assert(
       fc.property(position, (one) => {
         expect(BigInt(prefixOf(one))).toBe(BigInt(`0x${positionHex(one)}`) >> 76n);
       }),
@@ -154,7 +154,7 @@ describe('the ring', () => {
 
   it.each([1, 2, 256, 1024, VNODES_MAX])(
     "with %i vnodes, a position's vnode matches the range of its prefix",
-    (vnodes) => {
+    async (vnodes) => {
       for (let vnode = 0; vnode < vnodes; vnode++) {
         const [from, to] = prefixRange(vnode, vnodes);
         for (const one of [withPrefix(from, 0), withPrefix(to - 1, 2 ** 32 - 1)]) {
@@ -163,7 +163,7 @@ describe('the ring', () => {
           expect(prefixOf(one)).toBeLessThan(to);
         }
       }
-      fc.assert(
+      await fc.assert(
         fc.property(position, (one) => {
           const [from, to] = prefixRange(vnodeOf(one, vnodes), vnodes);
           return from <= prefixOf(one) && prefixOf(one) < to;

@@ -60,8 +60,8 @@ describe('piggyback queue', () => {
     expect(queue.take(16, 4)).toEqual([]);
   });
 
-  it('every update is transmitted exactly up to the limit, and no message exceeds the maximum', () => {
-    fc.assert(
+  it('every update is transmitted exactly up to the limit, and no message exceeds the maximum', async () => {
+    await fc.assert(
       fc.property(
         fc.nat(40),
         fc.integer({ min: 1, max: 16 }),

@@ -34,8 +34,8 @@ describe('precedence', () => {
     expect(overrides(parse(newer), parse(older))).toBe(expected);
   });
 
-  it('claim precedence is a strict total order', () => {
-    fc.assert(
+  it('claim precedence is a strict total order', async () => {
+    await fc.assert(
       fc.property(claim, claim, claim, (a, b, c) => {
         const isEqual = a.status === b.status && a.incarnation === b.incarnation;
         expect(Number(overrides(a, b)) + Number(overrides(b, a))).toBe(isEqual ? 0 : 1);
@@ -71,8 +71,8 @@ describe('refutation', () => {
     expect(refutation(own, parse(heard))).toBe(expected);
   });
 
-  it('a refutation overrides every accusation within the jump limit', () => {
-    fc.assert(
+  it('a refutation overrides every accusation within the jump limit', async () => {
+    await fc.assert(
       fc.property(fc.nat(3_000), claim, (own, accusation) => {
         const refuted = { status: 'alive', incarnation: refutation(own, accusation) } as const;
         expect(accusation.status === 'alive' || overrides(refuted, accusation)).toBe(true);

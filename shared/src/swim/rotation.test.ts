@@ -33,8 +33,8 @@ describe('rotation', () => {
     expect(take(rotation(), 5)).not.toEqual(taken.slice(0, 5));
   });
 
-  it('the rotation reaches every member within 2n - 1 regular probes, whatever is urgent', () => {
-    fc.assert(
+  it('the rotation reaches every member within 2n - 1 regular probes, whatever is urgent', async () => {
+    await fc.assert(
       fc.property(fc.integer(), fc.array(fc.constantFrom('a', 'b')), (seed, alarms) => {
         const made = rotation(seed);
         const seen = new Set<string | undefined>();
@@ -53,8 +53,8 @@ describe('rotation', () => {
     expect(made.hasUrgent).toBe(false);
   });
 
-  it('the rotation continues its round when names are added and removed', () => {
-    fc.assert(
+  it('the rotation continues its round when names are added and removed', async () => {
+    await fc.assert(
       fc.property(fc.integer(), (seed) => {
         const made = rotation(seed);
         const before = take(made, 2);
@@ -73,8 +73,8 @@ describe('rotation', () => {
 });
 
 describe('sampling', () => {
-  it('sample draws without replacement and does not modify its input', () => {
-    fc.assert(
+  it('sample draws without replacement and does not modify its input', async () => {
+    await fc.assert(
       fc.property(fc.nat(20), fc.nat(25), fc.integer(), (size, count, seed) => {
         const items = Array.from({ length: size }, (_, i) => i);
         const draw = sample(items, new Prng(seed).next, count);

@@ -28,8 +28,8 @@ describe('suspicion timeout', () => {
     expect(suspicionTimeoutMs(members, confirmations, SWIM_DEFAULTS)).toBe(ms);
   });
 
-  it('the suspicion timeout never grows with a confirmation and stays within its bounds', () => {
-    fc.assert(
+  it('the suspicion timeout never grows with a confirmation and stays within its bounds', async () => {
+    await fc.assert(
       fc.property(fc.integer({ min: 1, max: 500 }), fc.nat(20), (members, confirmations) => {
         const now = suspicionTimeoutMs(members, confirmations, SWIM_DEFAULTS);
         expect(suspicionTimeoutMs(members, confirmations + 1, SWIM_DEFAULTS)).toBeLessThanOrEqual(now);

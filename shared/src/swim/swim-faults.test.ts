@@ -31,7 +31,7 @@ const calmMs = (n: number): number => 10_000 + backMs(n);
 const seed = fc.nat();
 const size = fc.integer({ min: 3, max: 16 });
 
-const everywhere = (check: (cluster: SwimCluster) => void, numRuns = 40): void =>
+const everywhere = (check: (cluster: SwimCluster) => void, numRuns = 40): Promise<void> =>
   fc.assert(
     fc.property(size, seed, fc.boolean(), (members, from, busHints) => {
       const cluster = new SwimCluster({ size: members, seed: from, busHints });
@@ -42,8 +42,8 @@ const everywhere = (check: (cluster: SwimCluster) => void, numRuns = 40): void =
   );
 
 describe('without faults', () => {
-  it('without faults no member is suspected, and each sends two messages a second whatever the cluster size', () => {
-    everywhere((cluster) => {
+  it('without faults no member is suspected, and each sends two messages a second whatever the cluster size', async () => {
+    await everywhere((cluster) => {
       cluster.run(57_000);
       expect(cluster.changes).toEqual([]);
       expect(cluster.violations).toEqual([]);
@@ -61,8 +61,8 @@ describe('without faults', () => {
 });
 
 describe('a crash', () => {
-  it('all members detect a crash within the bound, and suspect no other member', () => {
-    everywhere((cluster) => {
+  it('all members detect a crash within the bound, and suspect no other member', async () => {
+    await everywhere((cluster) => {
       const dead = cluster.name(0);
       cluster.crash(dead);
       expect(cluster.runUntil(() => cluster.agree([dead], 'down'), crashSeenMs(cluster.size))).toBeDefined();
@@ -70,8 +70,8 @@ describe('a crash', () => {
     });
   });
 
-  it('when half the members crash, the other half detects it', () => {
-    everywhere((cluster) => {
+  it('when half the members crash, the other half detects it', async () => {
+    await everywhere((cluster) => {
       const half = cluster.names.slice(0, Math.floor(cluster.size / 2));
       for (const name of half) cluster.crash(name);
       expect(cluster.runUntil(() => cluster.agree(half, 'down'), halfSeenMs(cluster.size))).toBeDefined();
@@ -110,8 +110,8 @@ describe('a crash', () => {
 describe('a pause of ten seconds', () => {
   it.each(['kept', 'lost'] as const)(
     'a paused member is alive again within the bound, and no other is suspected (its messages %s)',
-    (mail) => {
-      everywhere((cluster) => {
+    async (mail) => {
+      await everywhere((cluster) => {
         const sleeper = cluster.name(0);
         cluster.pause(sleeper);
         cluster.run(10_000);
@@ -128,8 +128,8 @@ describe('a pause of ten seconds', () => {
 });
 
 describe('a restart', () => {
-  it('a member restarted at incarnation 0 is alive again within the bound, after a short or a long absence', () => {
-    everywhere((cluster) => {
+  it('a member restarted at incarnation 0 is alive again within the bound, after a short or a long absence', async () => {
+    await everywhere((cluster) => {
       const [first, second] = [cluster.name(0), cluster.name(1)];
       for (const absentMs of [500, 40_000]) {
         for (const name of [first, second]) {
@@ -162,8 +162,8 @@ describe('a restart', () => {
 });
 
 describe('a partition', () => {
-  it('a partition between two members changes no status, because helpers relay the probes', () => {
-    everywhere((cluster) => {
+  it('a partition between two members changes no status, because helpers relay the probes', async () => {
+    await everywhere((cluster) => {
       const [a, b] = [cluster.name(0), cluster.name(1)];
       for (const split of [() => cluster.partitions.add(`${a}>${b}`), () => cluster.partition(a, b)]) {
         split();
@@ -173,8 +173,8 @@ describe('a partition', () => {
     });
   });
 
-  it('a refutation gets around a partition between two members', () => {
-    everywhere((cluster) => {
+  it('a refutation gets around a partition between two members', async () => {
+    await everywhere((cluster) => {
       const [a, b, c] = [cluster.name(0), cluster.name(1), cluster.name(2)];
       cluster.partition(a, b);
       const updates: MemberUpdate[] = [{ name: b, status: 'suspect', incarnation: 0 }];
@@ -186,8 +186,8 @@ describe('a partition', () => {
     });
   });
 
-  it('the two halves of a partitioned cluster find each other after it heals', () => {
-    everywhere((cluster) => {
+  it('the two halves of a partitioned cluster find each other after it heals', async () => {
+    await everywhere((cluster) => {
       const middle = Math.floor(cluster.size / 2);
       for (const left of cluster.names.slice(0, middle))
         for (const right of cluster.names.slice(middle)) cluster.partition(left, right);
@@ -200,8 +200,8 @@ describe('a partition', () => {
     }, 20);
   });
 
-  it('a node that receives nothing cannot convince the others that their peers are down', () => {
-    everywhere((cluster) => {
+  it('a node that receives nothing cannot convince the others that their peers are down', async () => {
+    await everywhere((cluster) => {
       const deaf = cluster.name(0);
       for (const name of cluster.names) cluster.partitions.add(`${name}>${deaf}`);
       cluster.run(60_000);
@@ -215,8 +215,8 @@ describe('a partition', () => {
 });
 
 describe('20 % loss', () => {
-  it('all false verdicts caused by message loss are withdrawn once it stops', () => {
-    everywhere((cluster) => {
+  it('all false verdicts caused by message loss are withdrawn once it stops', async () => {
+    await everywhere((cluster) => {
       cluster.loss = 0.2;
       cluster.run(60_000);
       cluster.loss = 0;
@@ -241,8 +241,8 @@ describe('20 % loss', () => {
     expect(verdicts).toBeGreaterThan(0);
   });
 
-  it('20 % message loss does not hide a crash', () => {
-    everywhere((cluster) => {
+  it('20 % message loss does not hide a crash', async () => {
+    await everywhere((cluster) => {
       cluster.loss = 0.2;
       cluster.crash(cluster.name(0));
       expect(
@@ -279,8 +279,8 @@ function underLies(cluster: SwimCluster): void {
 }
 
 describe('a liar that accuses all members ten times a second', () => {
-  it('a liar gets no member marked down, causes little traffic, and leaves no lasting effect', () => {
-    everywhere((cluster) => {
+  it('a liar gets no member marked down, causes little traffic, and leaves no lasting effect', async () => {
+    await everywhere((cluster) => {
       const before = cluster.transmitted;
       underLies(cluster);
       expect(cluster.changes.filter(({ status }) => status === 'down')).toEqual([]);
@@ -294,8 +294,8 @@ describe('a liar that accuses all members ten times a second', () => {
     }, 15);
   });
 
-  it('a liar combined with 20 % loss causes few false verdicts, and none that lasts', () => {
-    everywhere((cluster) => {
+  it('a liar combined with 20 % loss causes few false verdicts, and none that lasts', async () => {
+    await everywhere((cluster) => {
       cluster.loss = 0.2;
       underLies(cluster);
       cluster.loss = 0;
@@ -306,8 +306,8 @@ describe('a liar that accuses all members ten times a second', () => {
     }, 10);
   });
 
-  it('a liar does not prevent the detection of a real crash', () => {
-    everywhere((cluster) => {
+  it('a liar does not prevent the detection of a real crash', async () => {
+    await everywhere((cluster) => {
       const dead = cluster.name(cluster.size - 1);
       cluster.crash(dead);
       underLies(cluster);

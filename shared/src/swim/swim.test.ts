@@ -283,7 +283,7 @@ describe('hearsay', () => {
     expect(sent(heard, 'ping').updates).toContainEqual(claim(other, 'suspect'));
   });
 
-  it('hearsay alone never marks a member down, whatever is claimed and however often', () => {
+  it('hearsay alone never marks a member down, whatever is claimed and however often', async () => {
     const update = fc.record({
       name: fc.constantFrom('a', 'b', 'c', 'me', 'stranger'),
       status: fc.constantFrom<Liveness>('alive', 'suspect', 'down'),
@@ -303,7 +303,7 @@ describe('hearsay', () => {
       updates: fc.array(update, { maxLength: 20 }),
     });
     const event = fc.tuple(fc.constantFrom('a', 'b', 'c', 'me', 'stranger'), anyMessage, envelope);
-    fc.assert(
+    await fc.assert(
       fc.property(fc.array(event, { maxLength: 40 }), (events) => {
         const swim = machine('a', 'b', 'c');
         started(swim);
@@ -365,7 +365,7 @@ describe('hearsay', () => {
     expect(swim.status('a')).toBe('suspect');
   });
 
-  it('the same claims give the same view in any order, grouping and repetition', () => {
+  it('the same claims give the same view in any order, grouping and repetition', async () => {
     // Holds for all claims about others, whatever their incarnations, and for those about ourselves within the limit.
     const update = fc.oneof(
       fc.record({
@@ -388,7 +388,7 @@ describe('hearsay', () => {
           fc.integer({ min: 1, max: 16 }),
         ),
       );
-    fc.assert(
+    await fc.assert(
       fc.property(orders, ([updates, some, size]) => {
         const one = machine('a', 'b', 'c', 'liar');
         for (const each of updates) one.receive('liar', gossip([each]), 0);

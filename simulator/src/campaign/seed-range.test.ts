@@ -6,8 +6,8 @@ const range = fc
   .tuple(fc.nat(40), fc.nat(15))
   .map(([from, length]): SeedRange => ({ from, to: from + length }));
 
-it('subtracting overlapping ranges leaves each remaining seed once and in order', () => {
-  fc.assert(
+it('subtracting overlapping ranges leaves each remaining seed once and in order', async () => {
+  await fc.assert(
     fc.property(range, fc.array(range), (wanted, done) => {
       const left = without(wanted, done);
       const expected = seedsOf(wanted).filter(
@@ -19,8 +19,8 @@ it('subtracting overlapping ranges leaves each remaining seed once and in order'
   );
 });
 
-it('ranges are split into chunks of at most the given size', () => {
-  fc.assert(
+it('ranges are split into chunks of at most the given size', async () => {
+  await fc.assert(
     fc.property(fc.array(range), fc.integer({ min: 1, max: 12 }), (ranges, size) => {
       const chunks = [...chunksOf(ranges, size)];
       expect(chunks.flatMap(seedsOf)).toEqual(ranges.flatMap(seedsOf));

@@ -4,8 +4,8 @@ import { Bits } from './bits.ts';
 
 const numbers = uniqueArray(nat(200));
 
-it('bitset operations agree with the same operations on arrays', () => {
-  assert(
+it('bitset operations agree with the same operations on arrays', async () => {
+  await assert(
     property(numbers, numbers, (a, b) => {
       const [left, right] = [Bits.of(...a), Bits.of(...b)];
       const sorted = (members: Iterable<number>) => [...members].toSorted((x, y) => x - y);

@@ -110,8 +110,8 @@ function headerOf(to: Pod, { role, name, boot, toBoot: bootChoice, epoch }: Send
 }
 
 describe('arbitrary messages', () => {
-  it('a node handles any message without throwing, responds within the frame limit, and keeps serving', () => {
-    fc.assert(
+  it('a node handles any message without throwing, responds within the frame limit, and keeps serving', async () => {
+    await fc.assert(
       fc.property(
         fc.array(fc.record({ message: messages, sender: senders, waitMs: fc.nat({ max: 300 }) }), {
           maxLength: 60,
@@ -199,9 +199,9 @@ describe('rule 20: a machine throws only before its first mutation, or reports t
   );
 
   // @rule 20
-  it('an event on which a node throws without reporting a mutation leaves no trace', () => {
+  it('an event on which a node throws without reporting a mutation leaves no trace', async () => {
     const seen = { dropped: 0, discarded: 0, handled: 0 };
-    fc.assert(
+    await fc.assert(
       fc.property(steps, (inputs) => {
         const pair = new MachinePair();
         for (const { message, sender, failAt } of inputs) {

@@ -535,9 +535,9 @@ function run(world: FoundingWorld, steps: readonly Step[]): ReadonlySet<string> 
 describe('founding under reordering, duplication, loss and crashes', () => {
   const schedules = fc.array(step, { maxLength: 60, size: 'max' });
 
-  it('founders adopt at most one topology, whichever disk is lost at whichever moment', () => {
+  it('founders adopt at most one topology, whichever disk is lost at whichever moment', async () => {
     const seen = { founded: 0, wipedAfter: 0, stalled: 0, allWiped: 0 };
-    fc.assert(
+    await fc.assert(
       fc.property(schedules, fc.boolean(), (steps, settles) => {
         const world = new FoundingWorld();
         const wiped = run(world, steps);
@@ -557,9 +557,9 @@ describe('founding under reordering, duplication, loss and crashes', () => {
     expect(seen.allWiped).toBeGreaterThan(50);
   });
 
-  it('all founders eventually adopt the same topology if no disk is lost', () => {
+  it('all founders eventually adopt the same topology if no disk is lost', async () => {
     const harmless = schedules.map((steps) => steps.filter(({ kind }) => kind !== 'wipe'));
-    fc.assert(
+    await fc.assert(
       fc.property(harmless, (steps) => {
         const world = new FoundingWorld();
         expectOneCluster(world, run(world, steps));

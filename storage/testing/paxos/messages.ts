@@ -1,4 +1,3 @@
-import { must } from '@circlet/shared/assert.ts';
 import { latin1, Reader, Writer } from '@circlet/shared/codec/bytes.ts';
 import type { Schema } from '@circlet/shared/codec/schema.ts';
 import {
@@ -12,6 +11,7 @@ import {
   ROUND_MAX,
 } from '@circlet/shared/protocol/node-node/paxos.ts';
 import * as fc from 'fast-check';
+import { sampleOf } from '@circlet/shared/testing/sample.ts';
 
 export const SCHEMAS: {
   readonly [K in PaxosMessage['kind']]: Schema<Omit<PaxosMessage & { kind: K }, 'kind'>>;
@@ -62,9 +62,11 @@ export const ANY_OF_KIND: { readonly [K in PaxosMessage['kind']]: fc.Arbitrary<P
   };
 
 /** One message of each kind, with every optional field present. */
-export const SAMPLES: readonly PaxosMessage[] = KINDS.map((name) => {
-  const isComplete = (message: PaxosMessage) =>
-    message.kind !== 'epochPromise' || message.accepted !== undefined;
-  const arbitrary: fc.Arbitrary<PaxosMessage> = ANY_OF_KIND[name];
-  return must(fc.sample(arbitrary.filter(isComplete), { numRuns: 1, seed: 42 })[0], 'one');
-});
+export const SAMPLES: readonly PaxosMessage[] = await Promise.all(
+  KINDS.map((name) => {
+    const isComplete = (message: PaxosMessage) =>
+      message.kind !== 'epochPromise' || message.accepted !== undefined;
+    const arbitrary: fc.Arbitrary<PaxosMessage> = ANY_OF_KIND[name];
+    return sampleOf(arbitrary.filter(isComplete), 42);
+  }),
+);

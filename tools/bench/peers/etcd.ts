@@ -242,7 +242,10 @@ function send<M extends keyof Responses>(
   metadata: Metadata,
   deadline = Infinity,
 ): Promise<Responses[M]> {
-  const { path, requestSerialize, responseDeserialize } = must(METHODS[method], `etcd.proto has ${method}`);
+  const { path, requestSerialize, responseDeserialize } = must<ServiceDefinition[string]>(
+    METHODS[method],
+    `etcd.proto has ${method}`,
+  );
   return new Promise((resolve, reject) => {
     stub.makeUnaryRequest(
       path.replace('etcdserverpb.Lock', 'v3lockpb.Lock'),

@@ -105,8 +105,8 @@ function written(text: string, always: boolean): string {
     : text;
 }
 
-test('any CSV table is read back as it was written, wherever the chunks end', () => {
-  fc.assert(
+test('any CSV table is read back as it was written, wherever the chunks end', async () => {
+  await fc.assert(
     fc.property(
       table,
       fc.array(fc.nat(), { maxLength: 10 }),
@@ -151,9 +151,9 @@ function chunksOf(text: string, size: number): Buffer[] {
   );
 }
 
-test('no record of a TSV file with stray quotes holds two rows, wherever the chunks end', () => {
+test('no record of a TSV file with stray quotes holds two rows, wherever the chunks end', async () => {
   const cell = fc.constantFrom('a', 'a', '', '"a', 'a"', '"', '"a" b', 'a "b" c');
-  fc.assert(
+  await fc.assert(
     fc.property(
       fc.array(fc.tuple(cell, cell), { maxLength: 8 }),
       fc.constantFrom('\n', '\r\n', '\r'),
@@ -186,9 +186,9 @@ test.each([
   expect(records.filter((record) => record.kind === 'record').map(({ key }) => key)).toEqual(['3']);
 });
 
-test('a quoted TSV field keeps its line breaks and quotes, wherever the chunks end', () => {
+test('a quoted TSV field keeps its line breaks and quotes, wherever the chunks end', async () => {
   const cell = field.map((text) => text.replaceAll('\t', ''));
-  fc.assert(
+  await fc.assert(
     fc.property(fc.array(fc.tuple(cell, cell)), fc.integer({ min: 1, max: 30 }), (rows, size) => {
       const lines = rows.map(([a, b], id) => [written(a, false), id, written(b, false)].join('\t'));
       const records = read(chunksOf(['a\tid\tb', ...lines].join('\n'), size), { key: 'id', trim: false });

@@ -42,9 +42,9 @@ test('a row becomes a JSON object of strings, columns in the order of the file',
   );
 });
 
-test('the JSON of a CSV row holds exactly the fields of the row', () => {
+test('the JSON of a CSV row holds exactly the fields of the row', async () => {
   const name = fc.string({ minLength: 1 });
-  fc.assert(
+  await fc.assert(
     fc.property(
       fc.uniqueArray(fc.tuple(name, fc.string()), { selector: ([key]) => key, minLength: 1 }),
       (row) => {

@@ -106,12 +106,12 @@ test('a line that is too long fails alone, and only its beginning is kept', () =
   expect(records[1]?.source.length).toBe(100);
 });
 
-test('any NDJSON records are read back as they were written, wherever the chunks end', () => {
+test('any NDJSON records are read back as they were written, wherever the chunks end', async () => {
   const record = fc.record({
     id: fc.string({ minLength: 1, maxLength: 20, unit: 'grapheme' }),
     data: fc.jsonValue(),
   });
-  fc.assert(
+  await fc.assert(
     fc.property(
       fc.array(record),
       fc.array(fc.nat(), { maxLength: 10 }),
@@ -214,10 +214,10 @@ test.each(['[', '[{"id":1}]'])(
   },
 );
 
-test('the records of a wrapper and the members of a map keep their bytes, wherever the chunks end', () => {
+test('the records of a wrapper and the members of a map keep their bytes, wherever the chunks end', async () => {
   const text = fc.string({ unit: fc.constantFrom('"', '\\', ',', ':', '[', ']', '{', '}', '#', 'é') });
   const data = fc.oneof(fc.jsonValue({ maxDepth: 2 }), text);
-  fc.assert(
+  await fc.assert(
     fc.property(
       fc.array(fc.tuple(text, data), { minLength: 1 }),
       text,
@@ -259,10 +259,10 @@ test.each([
   expect(() => reader.end()).toThrow(/its JSON (array|object) ends/);
 });
 
-test('the elements of any array and their fields keep their bytes, wherever the chunks end', () => {
+test('the elements of any array and their fields keep their bytes, wherever the chunks end', async () => {
   const text = fc.string({ unit: fc.constantFrom('"', '\\', ',', '[', ']', '{', '}', 'é') });
   const data = fc.oneof(fc.jsonValue({ maxDepth: 3 }), text).map((value) => [value]);
-  fc.assert(
+  await fc.assert(
     fc.property(
       fc.array(data),
       fc.constantFrom(0, 2, '\t'),

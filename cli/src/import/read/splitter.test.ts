@@ -73,12 +73,12 @@ test('the splitter reports input that ends inside quotes', () => {
   ]);
 });
 
-test('the splitter gives the same records wherever the chunks end', () => {
+test('the splitter gives the same records wherever the chunks end', async () => {
   // Few kinds of bytes, so that quotes, commas, CR and LF meet each other and the edges of chunks all the time.
   const input = fc
     .array(fc.constantFrom('a', '"', ',', '\n', '\r', '\r\n', 'é', '\uFEFF'), { maxLength: 40 })
     .map((parts) => Buffer.from(parts.join('')));
-  fc.assert(
+  await fc.assert(
     fc.property(
       input,
       fc.array(fc.nat(200), { maxLength: 8 }),

@@ -12,10 +12,10 @@ describe('clock offset estimation', () => {
     expect(clock.best).toBeUndefined();
   });
 
-  it('the estimated clock offset is always within its stated error', () => {
+  it('the estimated clock offset is always within its stated error', async () => {
     const hop = fc.double({ min: 0, max: 400, noNaN: true });
     const trips = fc.array(fc.tuple(hop, hop), { minLength: 1, maxLength: 30 });
-    fc.assert(
+    await fc.assert(
       fc.property(fc.integer({ min: -1e9, max: 1e12 }), trips, (offset, hops) => {
         const clock = new ClockOffset();
         let nowMs = 0;

@@ -23,8 +23,8 @@ const decodesOrRejects = (bytes: Uint8Array) => {
 };
 
 describe('body encoding', () => {
-  it('a body survives encoding and decoding', () => {
-    fc.assert(
+  it('a body survives encoding and decoding', async () => {
+    await fc.assert(
       fc.property(bodies, (body) => {
         expect(decodeBody(encodeBody(body))).toEqual(body);
       }),
@@ -36,10 +36,8 @@ describe('body encoding', () => {
     expect(decodeBody(encodeBody(empty))).toEqual(empty);
   });
 
-  it('truncated or arbitrary bytes decode to a body or throw a DecodeError', () => {
-    expect(fc.check(fc.property(fc.uint8Array({ maxLength: 40 }), decodesOrRejects))).toMatchObject({
-      failed: false,
-    });
+  it('truncated or arbitrary bytes decode to a body or throw a DecodeError', async () => {
+    await fc.assert(fc.property(fc.uint8Array({ maxLength: 40 }), decodesOrRejects));
     expect(() => decodeBody(new Uint8Array(0))).toThrow(DecodeError);
     expect(() => decodeBody(Uint8Array.of(2, 0, 0))).toThrow('unknown body version 2');
     expect(() => decodeBody(Uint8Array.of(1, 200))).toThrow(DecodeError);

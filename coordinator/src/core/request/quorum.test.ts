@@ -101,38 +101,42 @@ const withAll = (t: Tally): Tally => ({
 });
 
 /** Checks a property for any quorum and any tally. */
-function always(holds: (q: Quorum, t: Tally) => boolean): boolean {
+async function always(holds: (q: Quorum, t: Tally) => boolean): Promise<boolean> {
   const few = fc.nat({ max: 4 });
   const quorums = fc.record({ w: fc.integer({ min: 1, max: 4 }), pw: few, sloppy: fc.boolean() });
   const tallies = fc.record({ owners: few, others: few, ownersOpen: few, othersOpen: few });
   const property = fc.property(quorums, tallies, (fields, t) => holds(quorum(fields), t));
-  fc.assert(property, { numRuns: 1_000 });
+  await fc.assert(property, { numRuns: 1_000 });
   return true;
 }
 
 describe('quorum properties', () => {
-  it('one more copy never makes a quorum verdict worse', () => {
+  it('one more copy never makes a quorum verdict worse', async () => {
     const rank = { impossible: 0, pending: 1, met: 2 };
     const isNoWorse = (q: Quorum, t: Tally, more: Tally) => rank[kind(q, more)] >= rank[kind(q, t)];
     expect(
-      always(
+      await always(
         (q, t) =>
           isNoWorse(q, t, { ...t, owners: t.owners + 1 }) && isNoWorse(q, t, { ...t, others: t.others + 1 }),
       ),
     ).toBe(true);
   });
 
-  it('a quorum is impossible exactly when all pending replies could not meet it', () => {
-    expect(always((q, t) => (kind(q, t) === 'impossible') === (kind(q, withAll(t)) !== 'met'))).toBe(true);
+  it('a quorum is impossible exactly when all pending replies could not meet it', async () => {
+    expect(await always((q, t) => (kind(q, t) === 'impossible') === (kind(q, withAll(t)) !== 'met'))).toBe(
+      true,
+    );
   });
 
-  it('a quorum with no pending replies is decided', () => {
-    expect(always((q, t) => kind(q, { ...t, ownersOpen: 0, othersOpen: 0 }) !== 'pending')).toBe(true);
+  it('a quorum with no pending replies is decided', async () => {
+    expect(await always((q, t) => kind(q, { ...t, ownersOpen: 0, othersOpen: 0 }) !== 'pending')).toBe(true);
   });
 
-  it('fallbacks do not affect a strict quorum', () => {
+  it('fallbacks do not affect a strict quorum', async () => {
     expect(
-      always((q, t) => kind({ ...q, sloppy: false }, t) === kind({ ...q, sloppy: false }, ownersOnly(t))),
+      await always(
+        (q, t) => kind({ ...q, sloppy: false }, t) === kind({ ...q, sloppy: false }, ownersOnly(t)),
+      ),
     ).toBe(true);
   });
 });

@@ -15,8 +15,8 @@ const command = fc.oneof(
   { arbitrary: fc.record({ do: fc.constant('clear' as const), id }), weight: 1 },
 );
 
-it('InFlight behaves like a map ordered by id, even when ids share a slot', () => {
-  fc.assert(
+it('InFlight behaves like a map ordered by id, even when ids share a slot', async () => {
+  await fc.assert(
     fc.property(fc.array(command, { minLength: 40, maxLength: 60 }), (commands) => {
       const table = new InFlight<Item>();
       const model = new Map<number, Item>();

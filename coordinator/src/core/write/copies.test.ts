@@ -148,9 +148,9 @@ describe('tally properties', () => {
     };
   }
 
-  it('the tally of any copies, in any order, matches a naive count per slot', () => {
-    fc.assert(
-      fc.property(slots, fc.infiniteStream(fc.nat()), (slotList, order) => {
+  it('the tally of any copies, in any order, matches a naive count per slot', async () => {
+    await fc.assert(
+      fc.property(slots, fc.iterator(fc.nat(), { minLength: Infinity }), (slotList, order) => {
         const shuffled = copiesOf(slotList)
           .map((copy) => ({ copy, rank: order.next().value as number }))
           .toSorted((a, b) => a.rank - b.rank)

@@ -306,8 +306,8 @@ describe('write properties during moves', () => {
     return own >= pw && (sloppy ? covered : own) >= w;
   }
 
-  it('a write succeeds exactly when enough slots have it on all their nodes, whatever the order of replies', () => {
-    fc.assert(
+  it('a write succeeds exactly when enough slots have it on all their nodes, whatever the order of replies', async () => {
+    await fc.assert(
       fc.property(transitionReplicas, quorums, up, steps, (moving, quorum, reachable, script) => {
         // If owners are down at once, hints count at once.
         const write = begin({ ...quorum, downAfterMs: 0 }, envWith(moving, reachable));

@@ -26,8 +26,8 @@ const part: fc.Arbitrary<Part> = fc.record({
 });
 
 describe('multipart bodies', () => {
-  it('a multipart body parses back to the siblings that it was made from', () => {
-    fc.assert(
+  it('a multipart body parses back to the siblings that it was made from', async () => {
+    await fc.assert(
       fc.property(fc.array(part, { minLength: 1, maxLength: 5 }), (parts) => {
         const { contentType, body } = multipart(parts, random(0));
         const read = readMultipart(contentType, body);

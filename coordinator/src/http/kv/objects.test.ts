@@ -90,7 +90,7 @@ describe('puts', () => {
   it('a put stores any bytes under any valid key', async () => {
     const test = testApp();
     await fc.assert(
-      fc.asyncProperty(
+      fc.property(
         fc.uint8Array({ maxLength: 300 }),
         fc.string({ unit: 'binary', minLength: 1, maxLength: 40 }),
         async (value, key) => {

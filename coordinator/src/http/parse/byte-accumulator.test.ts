@@ -2,8 +2,8 @@ import * as fc from 'fast-check';
 import { expect, it } from 'vitest';
 import { ByteAccumulator } from './byte-accumulator.ts';
 
-it('ByteAccumulator concatenates any chunks and does not modify them', () => {
-  fc.assert(
+it('ByteAccumulator concatenates any chunks and does not modify them', async () => {
+  await fc.assert(
     fc.property(fc.array(fc.uint8Array({ maxLength: 50 })), (pieces) => {
       const before = pieces.map((piece) => piece.slice());
       const accumulator = new ByteAccumulator();
@@ -15,9 +15,9 @@ it('ByteAccumulator concatenates any chunks and does not modify them', () => {
   );
 });
 
-it('ByteAccumulator puts the chunks behind its prefix, whatever length it expected', () => {
+it('ByteAccumulator puts the chunks behind its prefix, whatever length it expected', async () => {
   const bytes = fc.uint8Array({ maxLength: 50 });
-  fc.assert(
+  await fc.assert(
     fc.property(bytes, fc.array(bytes), fc.nat(200), (prefix, pieces, expected) => {
       const accumulator = new ByteAccumulator(expected, prefix);
       for (const piece of pieces) accumulator.add(piece);

@@ -2,9 +2,9 @@ import * as fc from 'fast-check';
 import { expect, it } from 'vitest';
 import { httpDate, isoDate } from './http-date.ts';
 
-it("httpDate and isoDate agree with Date's own formats for any time", () => {
+it("httpDate and isoDate agree with Date's own formats for any time", async () => {
   const times = fc.oneof(fc.integer({ min: 0, max: 4e12 }), fc.integer({ min: -8.64e15, max: 8.64e15 }));
-  fc.assert(
+  await fc.assert(
     fc.property(times, (ms) => {
       expect(httpDate(ms)).toBe(new Date(ms).toUTCString());
       expect(isoDate(ms)).toBe(new Date(ms).toISOString());

@@ -7,8 +7,8 @@ function depthOf(value: unknown): number {
   return 1 + Math.max(0, ...Object.values(value).map(depthOf));
 }
 
-it('isDeeperThan measures the depth of any JSON, whatever its strings contain', () => {
-  fc.assert(
+it('isDeeperThan measures the depth of any JSON, whatever its strings contain', async () => {
+  await fc.assert(
     fc.property(fc.jsonValue({ maxDepth: 6, stringUnit: 'binary' }), (value) => {
       const depth = depthOf(value);
       expect(isDeeperThan(JSON.stringify(value), depth)).toBe(false);
@@ -31,9 +31,9 @@ it('isDeeperThan terminates on malformed JSON', () => {
   expect(isDeeperThan('['.repeat(200_000), 8)).toBe(true);
 });
 
-it('withoutSpace removes the indentation of any JSON, and keeps the spaces in its strings', () => {
+it('withoutSpace removes the indentation of any JSON, and keeps the spaces in its strings', async () => {
   const text = fc.string({ unit: fc.constantFrom(' ', '\\', '"', 'é', '\n') });
-  fc.assert(
+  await fc.assert(
     fc.property(fc.array(fc.oneof(text, fc.jsonValue({ maxDepth: 2 }))), (value) => {
       const compact = withoutSpace(JSON.stringify(value, null, '\t \r'));
       expect(new TextDecoder().decode(compact)).toBe(JSON.stringify(value));

@@ -33,8 +33,8 @@ const name = (maxBytes: number) =>
     );
 
 describe('a key in a path', () => {
-  it('a key in a path is decoded byte for byte, however it is escaped', () => {
-    fc.assert(
+  it('a key in a path is decoded byte for byte, however it is escaped', async () => {
+    await fc.assert(
       fc.property(name(128), name(1024), fc.boolean(), (bucket, key, everyByte) => {
         const encode = everyByte ? (text: string) => escaped(Buffer.from(text)) : encodeURIComponent;
         expect(parsed(`${encode(bucket)}/${encode(key)}`)).toEqual({ bucket, key });
@@ -43,8 +43,8 @@ describe('a key in a path', () => {
     );
   });
 
-  it("a key in a path equals the same key in a batch's JSON", () => {
-    fc.assert(
+  it("a key in a path equals the same key in a batch's JSON", async () => {
+    await fc.assert(
       fc.property(name(128), name(1024), (bucket, key) => {
         const path = `${PREFIX}${encodeURIComponent(bucket)}/${encodeURIComponent(key)}`;
         expect(keyInPath(path, PREFIX)).toEqual(new Uint8Array(keyOfText(bucket, key)));

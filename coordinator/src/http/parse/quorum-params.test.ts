@@ -101,8 +101,8 @@ describe('quorum parameters', () => {
     expect(refusal(query)).toBe(`invalid_parameter ${reason}`);
   });
 
-  it('no value of r gives a count outside 1..N', () => {
-    fc.assert(
+  it('no value of r gives a count outside 1..N', async () => {
+    await fc.assert(
       fc.property(fc.string(), fc.integer({ min: 1, max: 7 }), (value, replicas) => {
         const query = `r=${encodeURIComponent(value)}`;
         const isRefused = refusal(query, replicas) === 'invalid_parameter r';

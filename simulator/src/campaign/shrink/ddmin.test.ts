@@ -2,8 +2,8 @@ import * as fc from 'fast-check';
 import { expect, it } from 'vitest';
 import { ddmin } from './ddmin.ts';
 
-it('ddmin keeps exactly the items that the failure needs', () => {
-  fc.assert(
+it('ddmin keeps exactly the items that the failure needs', async () => {
+  await fc.assert(
     fc.property(fc.integer({ min: 0, max: 80 }), fc.array(fc.nat(79), { maxLength: 6 }), (length, wanted) => {
       const items = Array.from({ length }, (_, i) => i);
       const needed = items.filter((i) => wanted.includes(i));
@@ -13,8 +13,8 @@ it('ddmin keeps exactly the items that the failure needs', () => {
   );
 });
 
-it('no single item can be removed from the result of ddmin', () => {
-  fc.assert(
+it('no single item can be removed from the result of ddmin', async () => {
+  await fc.assert(
     fc.property(fc.array(fc.nat(50), { minLength: 1, maxLength: 40 }), (items) => {
       const sum = items.reduce((a, b) => a + b, 0);
       const fails = (some: readonly number[]) => some.reduce((a, b) => a + b, 0) * 2 >= sum;

@@ -140,8 +140,8 @@ describe('plan shrinking', () => {
     expect(smallest(cancel)).toEqual({ storage: 1, steps: [{ ...cancel, pod: 'n1' }] });
   });
 
-  it('shrinking returns a failing plan, repeats no run, and stays within its run limit', () => {
-    fc.assert(
+  it('shrinking returns a failing plan, repeats no run, and stays within its run limit', async () => {
+    await fc.assert(
       fc.property(fc.nat(), fc.integer({ min: 1, max: 300 }), (salt, maxRuns) => {
         const plans: string[] = [];
         const isWanted = (plan: Plan) =>

@@ -80,7 +80,7 @@ const numbered = (prefix: string, length: number) => Array.from({ length }, (_, 
 it('every listing equals a sorted model, with deleted and expired keys, a stale owner and a dead one', async () => {
   const cluster = new Cluster(4);
   const { world } = cluster.story;
-  const names = [...new Set(fc.sample(text(1, 5), { seed: 1, numRuns: 500 }))];
+  const names = [...new Set(await fc.sample(text(1, 5), { seed: 1, numRuns: 500 }))];
   const [deleted, expired, missed, siblings] = [0, 1, 2, 3].map((n) =>
     names.filter((_, i) => i % 6 === n),
   ) as [string[], string[], string[], string[]];
@@ -104,7 +104,7 @@ it('every listing equals a sorted model, with deleted and expired keys, a stale 
     limit: fc.constantFrom(3, 20, 1_000),
     values: optional(fc.constantFrom('1', 'meta')),
   });
-  const matchesModel = fc.asyncProperty(queries, async ({ bounds, hasStart, hasEnd, ...query }) => {
+  const matchesModel = fc.property(queries, async ({ bounds, hasStart, hasEnd, ...query }) => {
     const { prefix = '', delimiter, reverse } = query;
     const [start, end] = [hasStart ? bounds[0] : undefined, hasEnd ? bounds[1] : undefined];
     const inRange = live
@@ -124,7 +124,7 @@ it('every listing equals a sorted model, with deleted and expired keys, a stale 
   // Each node now ends its scans at other keys, as RocksDB does among deleted ones.
   for (const [seed, node] of world.storage.entries()) {
     const stops = new ScanStops(undefined, 2);
-    for (const name of fc.sample(text(1, 5), { seed, numRuns: 60 }))
+    for (const name of await fc.sample(text(1, 5), { seed, numRuns: 60 }))
       stops.onDelete('keys', { prefix: 0, key: keyNamed(name) }, 1);
     Object.assign(world.store(node), { stops });
   }

@@ -91,10 +91,10 @@ describe('owners that differ', () => {
     expect(entriesSent(net)).toBe(KEYS.length);
   });
 
-  it('owners converge from any differences while frames are lost and duplicated', () => {
+  it('owners converge from any differences while frames are lost and duplicated', async () => {
     const row = fc.tuple(fc.nat({ max: KEYS.length - 1 }), fc.integer({ min: 1, max: 4 }));
     const rows = fc.uniqueArray(row, { selector: ([key]) => key, maxLength: 120 });
-    fc.assert(
+    await fc.assert(
       fc.property(rows, rows, rows, fc.nat(), (a, b, c, seed) => {
         const net = pods({ a, b, c });
         const prng = new Prng(seed);

@@ -58,8 +58,8 @@ const write = fc.record({
 });
 
 describe('Merkle trees', () => {
-  it('the trees match the rows after any sequence of writes', () => {
-    fc.assert(
+  it('the trees match the rows after any sequence of writes', async () => {
+    await fc.assert(
       fc.property(fc.array(write, { maxLength: 80 }), (writes) => {
         const rows = new Rows();
         rows.build();
@@ -69,9 +69,9 @@ describe('Merkle trees', () => {
     );
   });
 
-  it('the trees match the rows when writes interleave with the build', () => {
+  it('the trees match the rows when writes interleave with the build', async () => {
     const step = fc.oneof(write, fc.record({ build: fc.integer({ min: 1, max: 9 }) }));
-    fc.assert(
+    await fc.assert(
       fc.property(fc.array(step, { maxLength: 80 }), (steps) => {
         const rows = new Rows();
         fill(rows.store, KEYS.slice(0, 40));
@@ -129,14 +129,14 @@ describe('Merkle trees', () => {
     expect(firstWrongLeaf(store, rows.trees, VNODES)).toBeUndefined();
   });
 
-  it('a leaf is right after a recount that writes, further corrupt rows and the build interleave with', () => {
+  it('a leaf is right after a recount that writes, further corrupt rows and the build interleave with', async () => {
     const step = fc.record({
       does: fc.constantFrom('write', 'replace', 'recount', 'build'),
       i: fc.nat({ max: 7 }),
       n: fc.nat({ max: 5 }),
     });
     const place = (i: number): Locator => ({ prefix: i, key: KEYS[i] as Uint8Array });
-    fc.assert(
+    await fc.assert(
       fc.property(fc.array(step, { minLength: 30, maxLength: 60 }), (steps) => {
         const rows = new Rows();
         const { store, trees } = rows;
@@ -160,8 +160,8 @@ describe('Merkle trees', () => {
     );
   });
 
-  it('two stores have equal roots exactly when they have equal rows', () => {
-    fc.assert(
+  it('two stores have equal roots exactly when they have equal rows', async () => {
+    await fc.assert(
       fc.property(fc.array(write, { maxLength: 30 }), fc.nat(), write, (writes, seed, one) => {
         const prng = new Prng(seed);
         const last = new Map(writes.map(({ at, n }) => [at, n]));

@@ -88,7 +88,7 @@ class Holder {
   /** Returns all pages for a target, without acknowledging any. */
   pages(target: string): readonly Omit<HintPage, 'id'>[] {
     const all: Omit<HintPage, 'id'>[] = [];
-    for (let after: FullKey = NO_KEY; ; ) {
+    for (let after: FullKey = NO_KEY; ;) {
       const frames = this.page(target, after);
       all.push(...frames);
       after = must(frames.at(-1), 'a response has at least one frame').next;
@@ -290,12 +290,12 @@ describe('hint pages', () => {
     });
   });
 
-  it('the pages for a target hold each of its hints exactly once, whatever their sizes', () => {
+  it('the pages for a target hold each of its hints exactly once, whatever their sizes', async () => {
     const sizes = fc.array(
       fc.record({ hintSlots: fc.integer({ min: 1, max: 7 }), bytes: fc.nat({ max: 200_000 }) }),
       { maxLength: 30 },
     );
-    fc.assert(
+    await fc.assert(
       fc.property(sizes, (hints) => {
         const holder = new Holder();
         hints.forEach(({ hintSlots, bytes }, i) => holder.take(keyOf(`k${i}`), hintSlots, large(i, bytes)));
@@ -343,7 +343,7 @@ describe('hint totals after a restart', () => {
   });
 
   // @rule 6
-  it('the running totals equal a recount after any writes, deliveries, discards, corruption and topology changes', () => {
+  it('the running totals equal a recount after any writes, deliveries, discards, corruption and topology changes', async () => {
     const targets = ['a', 'b', 'c', 'g'] as const;
     const later = [FILLING, switchReads(FILLING), finishChange(switchReads(FILLING))];
     const rings = [RING, ...later.map((topology) => new Ring(topology, DIGEST_KEY))];
@@ -381,7 +381,7 @@ describe('hint totals after a restart', () => {
       holder.ledger.scanSlice();
       expect(sums(holder.ledger)).toEqual(sums(new HintLedger('f', store, ring)));
     });
-    fc.assert(check, runs(200));
+    await fc.assert(check, runs(200));
   });
 
   it('a ledger on an empty store has no backlog', () => {

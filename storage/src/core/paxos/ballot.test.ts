@@ -9,8 +9,8 @@ const ballots: fc.Arbitrary<TopologyBallot> = fc.record({
 });
 
 describe('ballots', () => {
-  it('ballots are totally ordered', () => {
-    fc.assert(
+  it('ballots are totally ordered', async () => {
+    await fc.assert(
       fc.property(ballots, ballots, ballots, (a, b, c) => {
         const [ab, ba, bc, ac] = [
           compareBallots(a, b),
@@ -36,8 +36,8 @@ describe('ballots', () => {
     expect(order.toReversed().toSorted(compareBallots)).toEqual(order);
   });
 
-  it('any node can outbid any ballot until the round numbers are exhausted', () => {
-    fc.assert(
+  it('any node can outbid any ballot until the round numbers are exhausted', async () => {
+    await fc.assert(
       fc.property(fc.option(ballots, { nil: undefined }), fc.constantFrom('a', 'z'), (highest, node) => {
         const above = outbid(highest, node);
         expect(above?.node).toBe(node);

@@ -57,8 +57,8 @@ function begin({
 }
 
 describe('Paxos liveness with a majority alive', () => {
-  it('rival proposers that start together quickly agree on one document', () => {
-    fc.assert(
+  it('rival proposers that start together quickly agree on one document', async () => {
+    await fc.assert(
       fc.property(competitions, (competition) => {
         const { cluster, rivals, propose } = begin(competition);
         for (const name of rivals) propose(name);
@@ -72,8 +72,8 @@ describe('Paxos liveness with a majority alive', () => {
     );
   });
 
-  it('rival proposers that interrupt each other quickly agree on one document', () => {
-    fc.assert(
+  it('rival proposers that interrupt each other quickly agree on one document', async () => {
+    await fc.assert(
       fc.property(
         competitions,
         fc.array(fc.nat({ max: 40 }), { minLength: 9, maxLength: 9 }),
@@ -92,8 +92,8 @@ describe('Paxos liveness with a majority alive', () => {
     );
   });
 
-  it('rival proposers agree on one document although a fifth of all messages is lost', () => {
-    fc.assert(
+  it('rival proposers agree on one document although a fifth of all messages is lost', async () => {
+    await fc.assert(
       fc.property(competitions, (competition) => {
         const { cluster, rivals, propose } = begin(competition);
         const prng = new Prng(competition.seed + 1);

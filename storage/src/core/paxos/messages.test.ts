@@ -20,9 +20,9 @@ import { describe, expect, it } from 'vitest';
 import { ANY_OF_KIND, KINDS, decode, SAMPLES, encode } from '../../../testing/paxos/messages.ts';
 
 describe('encoding of Paxos messages', () => {
-  it.each(KINDS)('every %s message survives encoding and decoding', (kind) => {
+  it.each(KINDS)('every %s message survives encoding and decoding', async (kind) => {
     const arbitrary: fc.Arbitrary<PaxosMessage> = ANY_OF_KIND[kind];
-    fc.assert(
+    await fc.assert(
       fc.property(arbitrary, (message) => {
         const bytes = encode(message);
         expect(decode(kind, bytes)).toEqual(message);

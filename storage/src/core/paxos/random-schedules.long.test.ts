@@ -239,10 +239,10 @@ function expectOneDocumentEach({ documents }: World): void {
 const schedules = (steps: fc.Arbitrary<ScheduleStep>) => fc.array(steps, { maxLength: 120, size: 'max' });
 
 describe('five Paxos nodes under random schedules', () => {
-  it('no epoch ever has two documents, even if disks are lost', () => {
+  it('no epoch ever has two documents, even if disks are lost', async () => {
     let [ended, frozen] = [0, 0];
     const any = fc.oneof({ weight: 15, arbitrary: step }, { weight: 1, arbitrary: wipe });
-    fc.assert(
+    await fc.assert(
       fc.property(schedules(any), (steps) => {
         const world = runSchedule(steps);
         expectOneDocumentEach(world);
@@ -258,9 +258,9 @@ describe('five Paxos nodes under random schedules', () => {
     expect(frozen).toBeGreaterThan(100);
   });
 
-  it('nodes that keep their disks converge on one epoch once messages are delivered again', () => {
+  it('nodes that keep their disks converge on one epoch once messages are delivered again', async () => {
     let epochs = 1;
-    fc.assert(
+    await fc.assert(
       fc.property(schedules(step), (steps) => {
         const world = runSchedule(steps);
         world.settle(20);

@@ -42,7 +42,7 @@ function refillFrom(rows: readonly Owned[]): {
   const reads = readsOf(store);
   const sent: string[] = [];
   const have = groupByPosition(requester.scan('rows', undefined, 1_000));
-  for (let first = FIRST; first < END; ) {
+  for (let first = FIRST; first < END;) {
     const positions = have.filter(({ prefix }) => prefix >= first);
     const listed = positions.map(({ prefix, hash }) => ({ offset: prefix - first, hash: shortHash(hash) }));
     const request = {
@@ -70,8 +70,8 @@ const row = fc.record({
 });
 
 describe('a refill source', () => {
-  it('a refill source sends every row that the requester lacks, whatever its size', () => {
-    fc.assert(
+  it('a refill source sends every row that the requester lacks, whatever its size', async () => {
+    await fc.assert(
       fc.property(fc.array(row, { maxLength: KEYS.length }), (rows) => {
         // A position is sent as a whole, because its hash covers all its rows.
         const lacks = new Set(rows.filter(({ has }) => !has).map(({ position }) => position));

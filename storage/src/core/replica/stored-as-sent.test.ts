@@ -21,8 +21,8 @@ it('a replica stores the bytes that it received when one single-attempt write re
   expect(row?.digest).toBe(a.row.digest);
 });
 
-it('a merge gives the same row whether or not the replica has the encoding of the incoming state', () => {
-  fc.assert(
+it('a merge gives the same row whether or not the replica has the encoding of the incoming state', async () => {
+  await fc.assert(
     fc.property(fc.oneof(plans, singleAttemptPlans), (plan) => {
       const execution = execute(plan);
       const marked = [...execution.singleAttempt];

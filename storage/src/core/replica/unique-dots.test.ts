@@ -235,9 +235,9 @@ const steps: fc.Arbitrary<readonly Step[]> = fc.array(
 );
 
 describe('replicas that lead, merge and lose state in any order', () => {
-  it('replicas never issue a dot twice, and neither lose nor resurrect a write that was sent', () => {
+  it('replicas never issue a dot twice, and neither lose nor resurrect a write that was sent', async () => {
     let minted = 0;
-    fc.assert(
+    await fc.assert(
       fc.property(steps, (plan) => {
         const world = new World();
         for (const step of plan) world.run(step);

@@ -34,14 +34,14 @@ it('writes behind and ahead of the cursor of a build are each counted once, and 
   expect(node.totals()).toEqual([[40, 280]]);
 });
 
-it('after any writes, rollbacks, saves and crashes, a start has the trees and the counts without reading a row', () => {
+it('after any writes, rollbacks, saves and crashes, a start has the trees and the counts without reading a row', async () => {
   const step = fc.record({
     does: fc.constantFrom('write', 'write', 'remove', 'rollback', 'tick', 'crash'),
     from: fc.nat(39),
     bytes: fc.integer({ min: 1, max: 20 }),
     times: fc.constantFrom(1, 1, 150),
   });
-  fc.assert(
+  await fc.assert(
     fc.property(fc.array(step, { maxLength: 12 }), (steps) => {
       const store = filled();
       let node = summarise(store);

@@ -40,7 +40,7 @@ it.each([
   expect(counts.keys).toBe(0);
 });
 
-it('no live key is missed, whatever is overwritten, expires or is saved, and in the end the counts are exact', () => {
+it('no live key is missed, whatever is overwritten, expires or is saved, and in the end the counts are exact', async () => {
   const step = fc.record({
     key: fc.nat({ max: 7 }),
     ttlSeconds: fc.option(fc.oneof(fc.integer({ min: 1, max: 40 }), fc.integer({ min: 1, max: 700 }))),
@@ -48,7 +48,7 @@ it('no live key is missed, whatever is overwritten, expires or is saved, and in 
     waitMs: fc.oneof(fc.nat({ max: 3_000 }), fc.nat({ max: 200_000 })),
     restarts: fc.boolean(),
   });
-  fc.assert(
+  await fc.assert(
     fc.property(fc.array(step, { maxLength: 60, size: 'max' }), fc.constantFrom(2, 1_000), (steps, slots) => {
       let nowMs = START_MS;
       let counts = new BucketCounts(nowMs, { buckets: 9, slots });
