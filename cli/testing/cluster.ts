@@ -56,7 +56,7 @@ export function problemBody(code: ProblemCode, fields: Partial<ProblemBody> = {}
  */
 export async function stored(name = bucket): Promise<Map<string, Buffer[]>> {
   const found = new Map<string, Buffer[]>();
-  for (let cursor: string | null = ''; cursor !== null; ) {
+  for (let cursor: string | null = ''; cursor !== null;) {
     const query: string = cursor === '' ? '' : `&cursor=${cursor}`;
     const response = await fetch(`${cluster.url}/v1/kv/${encodeURIComponent(name)}?values=1&r=all${query}`);
     const page = (await response.json()) as KeyPage;

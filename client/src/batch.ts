@@ -214,7 +214,7 @@ async function runChunk(
   }
   let pending = tasks;
   try {
-    for (let failures = 0; pending.length > 0; ) {
+    for (let failures = 0; pending.length > 0;) {
       const replies = await send(http, pending, options);
       const again: Task[] = [];
       let retryAfterMs: number | undefined;

@@ -12,8 +12,7 @@ export interface StandardSchema<T> {
 }
 
 export type SchemaResult<T> =
-  | { readonly value: T; readonly issues?: undefined }
-  | { readonly issues: readonly SchemaIssue[] };
+  { readonly value: T; readonly issues?: undefined } | { readonly issues: readonly SchemaIssue[] };
 
 interface Format {
   readonly contentType: string;

@@ -16,7 +16,7 @@ export async function* pagesOf(
   total = Number.POSITIVE_INFINITY,
 ): AsyncGenerator<KeyPage, void, undefined> {
   let cursor: string | undefined;
-  for (let left = total; left > 0; ) {
+  for (let left = total; left > 0;) {
     const page = await read(cursor, left < PAGE_KEYS ? left : undefined);
     ({ cursor } = page);
     left -= page.keys.length + page.prefixes.length;

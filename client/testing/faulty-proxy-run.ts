@@ -68,7 +68,7 @@ export async function runThroughFaults(url: string, seed: number, phaseMsMax: nu
   let owner: Lock | undefined;
   /** Takes turns at a lock, and ends with a turn after the faults. */
   const contend = async (locks: AtomicBucket<unknown>): Promise<void> => {
-    for (let isLast = false; !isLast; ) {
+    for (let isLast = false; !isLast;) {
       isLast = calm.signal.aborted;
       const lock = await locks.lock('leader', { ttlSeconds: 2 });
       if (owner?.signal.aborted === false && !lock.signal.aborted) broken.add('two clients held the lock');

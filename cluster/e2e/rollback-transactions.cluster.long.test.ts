@@ -73,7 +73,7 @@ async function crash({ supervisor, layout }: LocalCluster, triples: readonly Tri
   await supervisor.stop('coordinator-1');
   const commits = triples.map(() => 0);
   const load = triples.map(async (triple, i) => {
-    for (let status = 200; status !== 0; ) {
+    for (let status = 200; status !== 0;) {
       ({ status } = await triple.increment());
       if (status === 200) commits[i] = (commits[i] ?? 0) + 1;
     }

@@ -50,7 +50,7 @@ function startCustomers(url: readonly string[]) {
     }
   };
   const untilAnswered = async (call: () => Promise<boolean>) => {
-    for (const endMs = performance.now() + 120_000; ; )
+    for (const endMs = performance.now() + 120_000; ;)
       try {
         return await call();
       } catch (error) {

@@ -8,9 +8,7 @@ import { rescueOrQuarantine } from './engines/durable/damage.ts';
 
 /** The child process of `rescue.ts`. It writes one of these on each line. */
 export type RescueReport =
-  | { readonly entry: LogEvent }
-  | { readonly share: number }
-  | { readonly failure: string };
+  { readonly entry: LogEvent } | { readonly share: number } | { readonly failure: string };
 
 const report = (line: RescueReport): void => void writeSync(1, `${JSON.stringify(line)}\n`);
 

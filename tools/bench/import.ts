@@ -63,7 +63,7 @@ function generate(folder: string, { file, head, row, tail }: FileShape, size: nu
   const fd = openSync(join(folder, file), 'w');
   writeFileSync(fd, head);
   let rows = 0;
-  for (let bytes = 0; bytes < size * 1e6; ) {
+  for (let bytes = 0; bytes < size * 1e6;) {
     const block = Buffer.from(Array.from({ length: 1_000 }, () => row(rows++)).join(''));
     writeFileSync(fd, block);
     bytes += block.length;

@@ -105,7 +105,7 @@ async function listLatest({ http }: BenchCluster, client: number, size: number, 
 async function list({ http }: BenchCluster): Promise<string> {
   const beganMs = performance.now();
   let listed = 0;
-  for (let cursor: string | null = ''; cursor !== null; ) {
+  for (let cursor: string | null = ''; cursor !== null;) {
     const query: string = cursor === '' ? '' : `&cursor=${cursor}`;
     const { body } = expectStatus(await http.request(0, 'GET', `/v1/kv/bench?limit=2000${query}`), 200);
     const page = JSON.parse(body.toString()) as { keys: string[]; cursor: string | null };

@@ -19,7 +19,7 @@ export function loadSorted(rows: number, rowBytes: number): number {
   const addRow = database.prepare('INSERT INTO rows VALUES (?, ?)');
   const addName = database.prepare('INSERT INTO pending VALUES (?)');
   const value = Buffer.alloc(rowBytes, 7);
-  for (let n = 0; n < rows; ) {
+  for (let n = 0; n < rows;) {
     database.exec('BEGIN');
     for (const end = Math.min(rows, n + ROWS_PER_COMMIT); n < end; n++) {
       addRow.run(n, value);

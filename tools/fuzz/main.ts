@@ -92,7 +92,7 @@ async function phase(
   const { round } = await prepare({ url: cluster.url, bus });
   const endMs = performance.now() + (seconds * 1000) / 2;
   let count = 0;
-  for (let shownMs = 0; performance.now() < endMs; ) {
+  for (let shownMs = 0; performance.now() < endMs;) {
     count += await round();
     const mb = process.memoryUsage.rss() / 1e6;
     peakMb = Math.max(peakMb, mb);

@@ -59,7 +59,7 @@ async function wait(options: Options): Promise<void> {
   const client = clientFrom(options);
   const endsMs = performance.now() + options.for;
   if (!options.intents) await pause(REPORT_AGE_MS_MAX);
-  for (let reported = ''; ; ) {
+  for (let reported = ''; ;) {
     const state = await stateOf(client, options);
     if (state.kind === 'healthy') {
       const { epoch, members, warnings } = state;

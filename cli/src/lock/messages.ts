@@ -8,9 +8,7 @@
 export const KEEPER = '_CIRCLET_LOCK_KEEPER';
 
 export type FromKeeper =
-  | { readonly type: 'turn' }
-  | { readonly type: 'run'; readonly token: string }
-  | { readonly type: 'stopped' };
+  { readonly type: 'turn' } | { readonly type: 'run'; readonly token: string } | { readonly type: 'stopped' };
 
 export type ToKeeper =
   | { readonly type: 'awake' }

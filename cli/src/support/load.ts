@@ -37,7 +37,7 @@ async function loadsBehind(url: string, options: GlobalOptions): Promise<Readonl
   const ask = () => getJson<Traffic>(client, '/v1/cluster/traffic?load=1', SHAPE, { connection: 'close' });
   const loads = new Map<string, Load>();
   let asked = 0;
-  for (let wanted = CONNECTIONS_PER_COORDINATOR; asked < wanted; ) {
+  for (let wanted = CONNECTIONS_PER_COORDINATOR; asked < wanted;) {
     // The rounds double, so that few requests exceed a token's rate limit.
     const length = Math.min(wanted - asked, Math.max(1, asked));
     const results = await Promise.all(Array.from({ length }, ask));

@@ -89,7 +89,7 @@ async function nextState(
   options: SendOptions,
   known: HolderState,
 ): Promise<HolderState> {
-  for (let failures = 0; ; ) {
+  for (let failures = 0; ;) {
     const earliestMs = performance.now() + REPEAT_MS_MIN;
     const read =
       failures === 0

@@ -56,8 +56,7 @@ export interface NewWrite {
  * compare-and-set.
  */
 export type Condition =
-  | { readonly kind: 'absent' }
-  | { readonly kind: 'matches'; readonly etags: readonly string[] };
+  { readonly kind: 'absent' } | { readonly kind: 'matches'; readonly etags: readonly string[] };
 
 /** The kinds of put and delete. Each has one function in `kinds/`, and so has a touch. */
 export type WriteKind =

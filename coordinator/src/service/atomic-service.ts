@@ -78,12 +78,9 @@ interface Failed {
 }
 
 export type AtomicGetResult =
-  | { readonly kind: 'found'; readonly part: AtomicPart }
-  | { readonly kind: 'absent' }
-  | Failed;
+  { readonly kind: 'found'; readonly part: AtomicPart } | { readonly kind: 'absent' } | Failed;
 export type AtomicWriteResult =
-  | { readonly kind: 'written'; readonly written: AtomicWritten; readonly expiry: Expiry }
-  | Failed;
+  { readonly kind: 'written'; readonly written: AtomicWritten; readonly expiry: Expiry } | Failed;
 
 export interface AtomicServiceOptions {
   readonly port: Pick<CoordinatorPort, 'atomic' | 'cluster'>;

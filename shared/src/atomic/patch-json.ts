@@ -6,7 +6,7 @@
 /** Returns the members of an object by name. Of two with one name the last counts, as in `JSON.parse`. */
 export function membersOf(object: string): Map<string, string> {
   const members = new Map<string, string>();
-  for (let at = skipSpace(object, 1); at < object.length - 1; ) {
+  for (let at = skipSpace(object, 1); at < object.length - 1;) {
     const nameEnd = endOfString(object, at);
     const name = object.slice(at, nameEnd);
     const start = object.indexOf(':', nameEnd) + 1;
@@ -22,7 +22,7 @@ export function membersOf(object: string): Map<string, string> {
 
 export function elementsOf(array: string): string[] {
   const elements: string[] = [];
-  for (let at = skipSpace(array, 1); at < array.length - 1; ) {
+  for (let at = skipSpace(array, 1); at < array.length - 1;) {
     const end = endOfItem(array, at);
     elements.push(array.slice(at, end).trim());
     at = end + 1;

@@ -38,7 +38,7 @@ export function compact(supersededIds: SupersededIds): SupersededIds {
   const start = lowerBound(supersededIds, SEQUENCED);
   const end = lowerBound(supersededIds, AFTER_MARKERS);
   const kept: WriteId[] = [];
-  for (let i = start; i < end; ) {
+  for (let i = start; i < end;) {
     const source = sourceOf(supersededIds[i] as WriteId);
     const first = i;
     while (supersededIds[i]?.startsWith(source) === true) i++;

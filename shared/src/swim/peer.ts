@@ -14,12 +14,7 @@ import { newSuspicion, type Suspicion } from './suspicion.ts';
  * refusing it.
  */
 export type ClaimOutcome =
-  | 'adopted'
-  | 'confirmed'
-  | 'outdated'
-  | 'known'
-  | 'malformed'
-  | 'version jump refused';
+  'adopted' | 'confirmed' | 'outdated' | 'known' | 'malformed' | 'version jump refused';
 
 /** One other member in our view. */
 export class GossipPeer {

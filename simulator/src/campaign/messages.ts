@@ -6,5 +6,4 @@ export type WorkerCommand = ({ readonly kind: 'run' } & SeedRange) | { readonly 
 
 /** A message from a worker: the result of a seed, in chunk order, or that it is ready for a chunk. */
 export type WorkerReport =
-  | { readonly kind: 'result'; readonly result: SeedResult }
-  | { readonly kind: 'idle' };
+  { readonly kind: 'result'; readonly result: SeedResult } | { readonly kind: 'idle' };

@@ -5,8 +5,7 @@ import type { SeedResult } from './seed-result.ts';
 
 /** How a chunk ended: the worker is ready for another, it died, or it never started. */
 export type ChunkEnd =
-  | { readonly kind: 'idle' }
-  | { readonly kind: 'died' | 'startFailed'; readonly cause: string };
+  { readonly kind: 'idle' } | { readonly kind: 'died' | 'startFailed'; readonly cause: string };
 
 /** Enough to hold the message of a fatal error, which precedes a long stack trace. */
 const STDERR_MAX = 64 * 1024;

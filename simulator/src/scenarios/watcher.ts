@@ -19,9 +19,7 @@ export interface WatchedRange {
 
 /** What a client of a stream sees: `open`, and then the events of each batch, followed by its cursor. */
 export type Seen =
-  | { readonly kind: 'open' }
-  | WatchEvent
-  | ({ readonly kind: 'cursor' } & Pick<WatchBatch, 'isCurrent'>);
+  { readonly kind: 'open' } | WatchEvent | ({ readonly kind: 'cursor' } & Pick<WatchBatch, 'isCurrent'>);
 
 /** The time that a client takes to read a batch. */
 const PULL_MS = 0.1;

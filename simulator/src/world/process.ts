@@ -90,7 +90,7 @@ export class Process {
   spend(cpuMs: number, waitMs = 0): void {
     this.cpuMs += cpuMs;
     let atMs = this.time.nowMs;
-    for (let leftMs = cpuMs; leftMs > 0; ) {
+    for (let leftMs = cpuMs; leftMs > 0;) {
       const period = Math.floor(atMs / QUOTA_PERIOD_MS);
       if (period !== this.quota.period) this.quota = { period, usedMs: 0 };
       const ms = Math.min(leftMs, this.cpuLimit * QUOTA_PERIOD_MS - this.quota.usedMs);

@@ -38,7 +38,7 @@ export class OwnFolders {
     const { repository } = this;
     const before = await repository.list('');
     let marker = this.markerAt(timestampOf(stampMs));
-    for (let ms = stampMs; before.some((name) => name.includes(markedFolderOf(marker))); )
+    for (let ms = stampMs; before.some((name) => name.includes(markedFolderOf(marker)));)
       marker = this.markerAt(timestampOf((ms += 1_000)));
     const plain = { ...marker, isPlain: true };
     this.writing = marker.stamp;

@@ -45,7 +45,7 @@ export async function writeBackup(options: BackupOptions): Promise<Manifest> {
   async function* rows(): AsyncGenerator<Uint8Array> {
     let size: SliceSize;
     let needsSlice = true;
-    for (const pieces = piecesOf(store, () => size, options.snapshot); ; ) {
+    for (const pieces = piecesOf(store, () => size, options.snapshot); ;) {
       signal.throwIfAborted();
       if (needsSlice) size = await options.nextSlice();
       signal.throwIfAborted();

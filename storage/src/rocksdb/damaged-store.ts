@@ -59,7 +59,7 @@ export class DamagedStore {
   checkCommits(): void {
     let records = 0;
     const range = rangeOf('commits');
-    for (let from: Buffer | undefined = range.from; from !== undefined; ) {
+    for (let from: Buffer | undefined = range.from; from !== undefined;) {
       const batch = this.scanThroughGaps({ ...range, from });
       records += batch.entries.length;
       from = batch.next;

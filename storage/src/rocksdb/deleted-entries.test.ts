@@ -52,7 +52,7 @@ function tableBytes(): number {
 function scanAll(table: Table, end: number) {
   const found: number[] = [];
   let longest = 0;
-  for (let after: Locator | undefined; ; ) {
+  for (let after: Locator | undefined; ;) {
     const page = engine.store.scanWithin(table, after, { entries: 1e6, bytes: 1e9 });
     found.push(...page.entries.map((entry) => entry.at.prefix));
     const next = cursorAfter(page);

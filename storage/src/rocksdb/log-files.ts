@@ -80,7 +80,7 @@ function firstBadRecord(file: number): { readonly offset: number; readonly type:
   const buffer = Buffer.allocUnsafe(BLOCK_BYTES);
   for (let offset = 0; ; offset += BLOCK_BYTES) {
     const block = buffer.subarray(0, readSync(file, buffer, 0, BLOCK_BYTES, offset));
-    for (let at = 0; at + HEADER_BYTES <= block.length; ) {
+    for (let at = 0; at + HEADER_BYTES <= block.length;) {
       const end = at + HEADER_BYTES + block.readUInt16LE(at + LENGTH_AT);
       if (end > block.length || checksumOf(block.subarray(at + TYPE_AT, end)) !== block.readUInt32LE(at))
         return { offset: offset + at, type: block.readUInt8(at + TYPE_AT) };

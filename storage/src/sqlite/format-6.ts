@@ -63,7 +63,7 @@ function decodeChunk(blob: unknown) {
   const used = Math.min(bytes.readUInt16BE(USED_AT), CHUNK_BYTES);
   const records: { readonly tag: number; readonly chain: Uint8Array }[] = [];
   let seal = fnv(0x811c9dc5, bytes.subarray(0, SEAL_AT));
-  for (let at = HEADER; at + RECORD_HEADER <= used; ) {
+  for (let at = HEADER; at + RECORD_HEADER <= used;) {
     const [start, length] = [at + RECORD_HEADER, bytes.readUInt16BE(at + LENGTH_AT)];
     seal = fnv(seal, bytes.subarray(at, start));
     records.push({ tag: bytes.readDoubleBE(at), chain: bytes.subarray(start, start + length) });

@@ -124,7 +124,7 @@ class SqliteEngine implements Engine {
       step: (rows: number) => void,
       sliceMax = quota,
     ) => {
-      for (let left = quota; left > 0 && !slices.isWaiting(name) && isDue(); ) {
+      for (let left = quota; left > 0 && !slices.isWaiting(name) && isDue();) {
         const { rows } = await slices.next(name, name === 'row_count' ? store.countedShare : undefined);
         if (this.guard.isStopped || !isDue()) return;
         const slice = Math.min(rows, left, sliceMax);

@@ -147,7 +147,7 @@ class Space {
    */
   private withIdleResponses(pods: readonly number[], facts: Facts): Facts {
     let all = facts;
-    for (let grown = true; grown; ) {
+    for (let grown = true; grown;) {
       grown = false;
       for (let i = 0; i < pods.length; i++) {
         const state = must(pods[i], 'a pod');

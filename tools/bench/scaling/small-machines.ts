@@ -4,8 +4,7 @@ import { Volumes } from '../volume/volumes.ts';
 
 /** What each storage process may use, so that a dozen of them fit on one small machine. */
 export type Limit =
-  | { readonly kind: 'cpu'; readonly percent: number }
-  | { readonly kind: 'iops'; readonly iops: number };
+  { readonly kind: 'cpu'; readonly percent: number } | { readonly kind: 'iops'; readonly iops: number };
 
 export const CLIENTS_PER_NODE = 32;
 /** A process waits for the rest of this period once it has used its share. The kernel's default of 100 ms would look like stalls. */

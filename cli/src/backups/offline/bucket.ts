@@ -189,7 +189,7 @@ function scratchFailure(error: unknown): Failure {
 /** Jumps from the first key of each bucket to the next bucket. */
 function bucketsIn(store: Store): string[] {
   const names = new Set<string>();
-  for (let from: Uint8Array = Uint8Array.of(0); ; ) {
+  for (let from: Uint8Array = Uint8Array.of(0); ;) {
     const [first] = store.scanKeys(from, Uint8Array.of(0xff), 1);
     if (first === undefined) return [...names].toSorted();
     const { bucket } = splitKey(first.key);
@@ -201,7 +201,7 @@ function bucketsIn(store: Store): string[] {
 }
 
 function* keysFrom(store: Store, start: Uint8Array): Generator<Locator> {
-  for (let from = start; ; ) {
+  for (let from = start; ;) {
     const keys = store.scanKeys(from, prefixEnd(start), 1_000);
     yield* keys;
     const last = keys.at(-1);

@@ -49,7 +49,7 @@ export async function openSource(path: string): Promise<Source> {
 
 async function* fileBytes(file: FileHandle, path: string, halted: AbortSignal): AsyncGenerator<Buffer> {
   try {
-    for (let position = 0; !halted.aborted; ) {
+    for (let position = 0; !halted.aborted;) {
       const { buffer, bytesRead } = await file.read(
         Buffer.allocUnsafe(CHUNK_BYTES),
         0,

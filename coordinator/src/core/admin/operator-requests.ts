@@ -82,8 +82,7 @@ export type ReleaseResponse =
 
 /** An exchange of events with a node, or a request for its part of a bug report. */
 export type Inquiry =
-  | ({ readonly kind: 'eventsRequest' } & EventExchange)
-  | { readonly kind: 'reportRequest' };
+  ({ readonly kind: 'eventsRequest' } & EventExchange) | { readonly kind: 'reportRequest' };
 
 export type InquiryResponse =
   | ({ readonly kind: 'eventsResponse' } & EventExchange)
@@ -91,8 +90,4 @@ export type InquiryResponse =
   | NoResponse;
 
 export type NodeResponse =
-  | InquiryResponse
-  | HintDiscardResponse
-  | BackupsResponse
-  | UsageResponse
-  | ReleaseResponse;
+  InquiryResponse | HintDiscardResponse | BackupsResponse | UsageResponse | ReleaseResponse;

@@ -18,9 +18,7 @@ export type AtomicAction = { readonly kind: 'get' } | AtomicWriteAction;
 export type AtomicWriteAction = AtomicPut | AtomicDelete | AtomicPatch | AtomicTouch;
 /** A write within a transaction, which has one identity for all. */
 export type StepAction =
-  | Omit<AtomicPut, 'identity'>
-  | Omit<AtomicPatch, 'identity'>
-  | Omit<AtomicDelete, 'identity'>;
+  Omit<AtomicPut, 'identity'> | Omit<AtomicPatch, 'identity'> | Omit<AtomicDelete, 'identity'>;
 
 /** A revision, like a tag, matches only a live value. */
 export type AtomicCondition = Condition | { readonly kind: 'revision'; readonly revision: bigint };

@@ -50,8 +50,7 @@ interface View {
 
 /** After a failure the queue is `unavailable` for a while, and counts as empty. */
 type Phase =
-  | { readonly kind: 'idle' | 'running' }
-  | { readonly kind: 'unavailable'; readonly untilMs: number };
+  { readonly kind: 'idle' | 'running' } | { readonly kind: 'unavailable'; readonly untilMs: number };
 
 /** A lock must not wait for long for a queue whose owners are down. */
 const TIMEOUT_MS = 2_000;

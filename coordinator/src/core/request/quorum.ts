@@ -4,9 +4,7 @@ import type { Quorum, QuorumLevel, QuorumLevels } from '../client.ts';
 
 /** Whether a quorum is met. This file only counts; the read and write operations decide what to respond. */
 export type QuorumVerdict =
-  | { readonly kind: 'met' }
-  | { readonly kind: 'pending' }
-  | ({ readonly kind: 'impossible' } & Shortfall);
+  { readonly kind: 'met' } | { readonly kind: 'pending' } | ({ readonly kind: 'impossible' } & Shortfall);
 
 /** How far a quorum fell short, as reported to the client. */
 export interface Shortfall {

@@ -161,7 +161,7 @@ class Rig {
   }
 
   wait(ms: number): void {
-    for (const untilMs = this.nowMs + ms; this.nowMs < untilMs; ) {
+    for (const untilMs = this.nowMs + ms; this.nowMs < untilMs;) {
       this.nowMs += 10;
       if (this.nowMs % 200 === 0) this.run((watches) => watches.tick());
       for (const { atMs, timer } of this.timers)

@@ -73,7 +73,7 @@ class Issuer {
     )
       this.hasDuplicateAttempt = true;
     else if (number > this.watermark) this.completedAhead.add(number);
-    else for (this.watermark++; this.completedAhead.delete(this.watermark); ) this.watermark++;
+    else for (this.watermark++; this.completedAhead.delete(this.watermark);) this.watermark++;
   }
 }
 

@@ -25,8 +25,7 @@ export interface AtomicBatchWrite extends AtomicTarget {
 }
 
 export type AtomicBatchResult =
-  | Omit<BatchResult, 'problem'>
-  | { readonly problem: Problem; readonly isFinal?: boolean | undefined };
+  Omit<BatchResult, 'problem'> | { readonly problem: Problem; readonly isFinal?: boolean | undefined };
 
 /**
  * A malformed operation on an atomic key has a reason of its own. Coordinators up to 0.4.0 refuse each such operation

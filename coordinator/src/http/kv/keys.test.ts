@@ -34,7 +34,7 @@ describe('key listings', () => {
     const names = Array.from({ length: 50 }, (_, i) => `k${i + 10}`);
     const test = await filled(...names);
     const seen: string[] = [];
-    for (let cursor: string | null = ''; cursor !== null; ) {
+    for (let cursor: string | null = ''; cursor !== null;) {
       const current = await page(test, `?limit=7${cursor === '' ? '' : `&cursor=${cursor}`}`);
       seen.push(...current.keys);
       ({ cursor } = current);
@@ -112,7 +112,7 @@ describe('key listings', () => {
     const names = Array.from({ length: 12 }, (_, i) => `k${i + 10}`);
     for (const name of names) for (let i = 0; i < 3; i++) await put(test, name, value);
     const seen: string[] = [];
-    for (let cursor: string | null = ''; cursor !== null; ) {
+    for (let cursor: string | null = ''; cursor !== null;) {
       const current = await page(test, `?values=1${cursor === '' ? '' : `&cursor=${cursor}`}`);
       expect(JSON.stringify(current).length).toBeLessThan(10_000_000);
       seen.push(...current.objects.map(({ key }: { key: string }) => key));

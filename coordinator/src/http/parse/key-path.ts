@@ -70,14 +70,7 @@ function invalidKey(reason: InvalidKeyReason, detail: string): Refused {
 }
 
 export type InvalidKeyReason =
-  | 'missing'
-  | 'empty'
-  | 'dot_segment'
-  | 'slash'
-  | 'nul'
-  | 'bad_escape'
-  | 'not_utf8'
-  | 'too_long';
+  'missing' | 'empty' | 'dot_segment' | 'slash' | 'nul' | 'bad_escape' | 'not_utf8' | 'too_long';
 
 /** Decoding never yields, so one buffer serves all requests. */
 const scratch = new Uint8Array(FULL_KEY_BYTES_MAX);

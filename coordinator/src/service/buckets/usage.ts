@@ -60,7 +60,7 @@ export class UsageReader {
   /** Adds nothing unless the node sends all its pages. */
   private async addCountsOf(node: string, sums: Sums): Promise<NodeResult> {
     const pages = [];
-    for (let after: string | undefined = ''; after !== undefined; ) {
+    for (let after: string | undefined = ''; after !== undefined;) {
       const page = await this.port.usage({ node, after });
       if (page.kind === 'noResponse' || !page.isKnown) return 'unknown';
       pages.push(page);

@@ -63,9 +63,4 @@ export type EpochRefused = { readonly kind: 'epochRefused' } & Infer<typeof epoc
 export type EpochChosen = { readonly kind: 'epochChosen' } & Infer<typeof epochChosen>;
 
 export type PaxosMessage =
-  | EpochPrepare
-  | EpochPromise
-  | EpochAccept
-  | EpochAccepted
-  | EpochRefused
-  | EpochChosen;
+  EpochPrepare | EpochPromise | EpochAccept | EpochAccepted | EpochRefused | EpochChosen;

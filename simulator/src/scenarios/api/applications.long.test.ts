@@ -98,7 +98,7 @@ describe('bucket properties over HTTP', () => {
         });
     world.run(20_000);
     const seen: unknown[] = [];
-    for (let cursor: string | null = ''; cursor !== null; ) {
+    for (let cursor: string | null = ''; cursor !== null;) {
       if (seen.length > 20) world.crash('n2');
       const from = cursor === '' ? '' : `&cursor=${cursor}`;
       const page = JSON.parse(await (await apps[1].request(`/v1/kv/b?values=1&limit=7${from}`)).text());

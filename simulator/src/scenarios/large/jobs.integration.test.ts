@@ -157,7 +157,7 @@ it.each([
   const story = new LargeStory({ areDeleted });
   let listed = 0;
   besideRequests(story, () => {
-    for (let from: Uint8Array | undefined = keyNamed('k'); from !== undefined; ) {
+    for (let from: Uint8Array | undefined = keyNamed('k'); from !== undefined;) {
       const page = story.list('p', { from, end: keyNamed('l'), r: 2 });
       listed += page.names.length;
       from = page.next;

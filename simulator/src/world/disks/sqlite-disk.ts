@@ -303,7 +303,7 @@ interface Range {
 function tearSectors(log: Buffer, before: Buffer, { start, end }: Range, random: () => number): void {
   // The share of intact sectors is random, so that losing a single sector is covered too.
   const intactShare = random();
-  for (let at = start; at < end; ) {
+  for (let at = start; at < end;) {
     const next = Math.min(end, at - (at % SECTOR) + SECTOR);
     const sector = log.subarray(at, next);
     if (random() >= intactShare) {

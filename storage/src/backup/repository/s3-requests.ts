@@ -75,7 +75,7 @@ export class Retrier {
 
   /** Rejects with the last attempt's error, or with the signal's reason. */
   async send<T>(attempt: () => Promise<T>, signal?: AbortSignal): Promise<T> {
-    for (const backOff = this.begin(signal); ; ) {
+    for (const backOff = this.begin(signal); ;) {
       try {
         return await attempt();
       } catch (error) {

@@ -47,7 +47,7 @@ function run(names: readonly JobName[], changes: Partial<typeof USUAL> = {}) {
       if (nowMs > 2_000) rates.set(name, (rates.get(name) ?? 0) + rows / 10);
       return { rows, bytes: rows * rowBytes, ...(name === 'sweep' && { rowsWritten: rows }) };
     });
-  for (let timer = { id: 0, dueMs: 0 }; nowMs < 12_000; ) {
+  for (let timer = { id: 0, dueMs: 0 }; nowMs < 12_000;) {
     for (const effect of cycle.effects)
       if (effect.kind === 'schedule' && effect.timer.kind === 'job')
         timer = { id: effect.timer.id, dueMs: cycle.now.monoMs + effect.afterMs };

@@ -90,7 +90,7 @@ export function* piecesOf(
 
   for (const table of TABLES) {
     let isAll = false;
-    for (let after: Locator | undefined; !isAll; ) {
+    for (let after: Locator | undefined; !isAll;) {
       const size = allowed?.();
       const limits = size
         ? { entries: Math.min(size.rows, PIECE.entries), bytes: Math.min(size.bytes, PIECE.bytes) }

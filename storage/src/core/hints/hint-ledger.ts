@@ -213,7 +213,7 @@ export class HintLedger {
     for (const [first, end] of this.rangesFor(target)) {
       if ((cursor?.prefix ?? 0) >= end) continue;
       if ((cursor?.prefix ?? 0) < first) cursor = justBefore(first);
-      for (let isAll = false; !isAll; ) {
+      for (let isAll = false; !isAll;) {
         const left = {
           entries: Math.max(1, size.rows - work.rows),
           bytes: Math.max(1, size.bytes - work.bytes),

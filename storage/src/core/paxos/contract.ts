@@ -31,20 +31,10 @@ export interface PaxosOutcome {
  * - `late`: the message concerns a ballot or an instance that is over.
  */
 export type PaxosVerdict =
-  | 'taken'
-  | 'late'
-  | 'behind'
-  | 'ahead'
-  | 'other_topology'
-  | 'stranger'
-  | 'abstained';
+  'taken' | 'late' | 'behind' | 'ahead' | 'other_topology' | 'stranger' | 'abstained';
 
 export type ProposalRefusal =
-  | 'no_topology'
-  | 'not_a_voter'
-  | 'read_only'
-  | 'running'
-  | { readonly unsound: string };
+  'no_topology' | 'not_a_voter' | 'read_only' | 'running' | { readonly unsound: string };
 
 /**
  * `overtaken`: the node learned of an epoch after the proposed one, so it cannot know whether its proposal

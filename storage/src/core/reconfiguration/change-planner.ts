@@ -20,9 +20,7 @@ import { NO_TOPOLOGY, Ring, type Topology, type TopologyDigest } from '@circlet/
 
 export type Announcement = MessageOf<'candidate'> | MessageOf<'volunteer'>;
 export type PlanRequest =
-  | MessageOf<'changeRequest'>
-  | MessageOf<'replicasRequest'>
-  | MessageOf<'removeRequest'>;
+  MessageOf<'changeRequest'> | MessageOf<'replicasRequest'> | MessageOf<'removeRequest'>;
 type Requested = ChangeRequestMessage | ReplicasRequestMessage | RemoveRequestMessage;
 
 /**

@@ -23,10 +23,7 @@ import { Turns } from './turns.ts';
 type Proposal = MessageOf<'propose'> | MessageOf<'proposeTtl'> | MessageOf<'proposeStep'>;
 export type AtomicMessage = Proposal | MessageOf<'vote'>;
 type AtomicReply =
-  | MessageOf<'proposeReply'>
-  | MessageOf<'stepReply'>
-  | MessageOf<'voteReply'>
-  | MessageOf<'oversize'>;
+  MessageOf<'proposeReply'> | MessageOf<'stepReply'> | MessageOf<'voteReply'> | MessageOf<'oversize'>;
 
 /** Serves proposals and votes, the requests about atomic keys. None is ever stored as a hint. */
 export class AtomicReplica {

@@ -32,7 +32,7 @@ export function listKeys(
   let rows = 0;
   const readsMax = (volume?.reads() ?? 0) + DISK_READS_MAX;
   let count = order.hasFolders ? NAMES_AFTER_FOLDER : Math.min(NAMES_MAX, Math.max(1, limit));
-  for (let left = NAMES_MAX; left > 0 && !order.isOver(reached); ) {
+  for (let left = NAMES_MAX; left > 0 && !order.isOver(reached);) {
     const rest = order.rest(reached);
     const stop = store.stopInKeys?.(rest.from, rest.end, order.reverse);
     const [from, end] = order.reverse ? [stop ?? rest.from, rest.end] : [rest.from, stop ?? rest.end];

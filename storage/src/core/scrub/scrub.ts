@@ -158,7 +158,7 @@ export class Scrub {
       const vnode = Math.floor(leaf / LEAVES);
       vnodes.set(vnode, xor(vnodes.get(vnode) ?? EMPTY_HASH, hash));
     }
-    for (let at = this.next; at < end; ) {
+    for (let at = this.next; at < end;) {
       const vnode = Math.floor(at / LEAVES);
       const until = Math.min(end, (vnode + 1) * LEAVES);
       const coversVnode = until - at === LEAVES;

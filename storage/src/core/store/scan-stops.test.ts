@@ -12,7 +12,7 @@ it('after any number of deletes, a few thousand stops lie as densely as the dele
   expect(stops.saved.rows.length).toBeLessThanOrEqual(8_192);
   const passed: number[] = [];
   const indexOf = ({ prefix }: Locator) => (prefix < DELETES ? prefix : prefix / 1_000);
-  for (let after = at(0, 'k'); ; ) {
+  for (let after = at(0, 'k'); ;) {
     const { stoppedAt } = stops.scanWithin('rows', after, { entries: 1, bytes: 1 }, () => ({
       entries: [],
       isAll: true,

@@ -23,7 +23,7 @@ export function probeFindsNoSpace(file: string, probeBytes = PROBE_BYTES): boole
     // Unlink at once, so that a crash leaves nothing behind.
     rmSync(path);
     const bytes = new Uint8Array(PROBE_BYTES);
-    for (let at = 0; at < probeBytes; )
+    for (let at = 0; at < probeBytes;)
       at += writeSync(descriptor, bytes, 0, Math.min(PROBE_BYTES, probeBytes - at), at);
     fsyncSync(descriptor);
     return false;

@@ -50,7 +50,7 @@ export class MetaMirror {
     bytes.writeUInt32BE(crc32(text), 0);
     bytes.writeUInt32BE(text.length, 4);
     text.copy(bytes, HEADER_BYTES);
-    for (let at = 0; at < bytes.length; ) at += writeSync(this.file, bytes, at, bytes.length - at, at);
+    for (let at = 0; at < bytes.length;) at += writeSync(this.file, bytes, at, bytes.length - at, at);
     fdatasyncSync(this.file);
     this.written = this.records;
   }

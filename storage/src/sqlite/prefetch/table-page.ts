@@ -85,7 +85,7 @@ export class TablePage {
 
   /** Rowids have 52 bits, so the ninth byte, which has another form, never occurs. */
   private varint(): number {
-    for (let value = 0; ; ) {
+    for (let value = 0; ;) {
       const byte = this.bytes[this.at++] ?? 0;
       value = value * 128 + (byte & 127);
       if (byte < 128) return value;
