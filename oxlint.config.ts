@@ -161,15 +161,10 @@ export default defineConfig({
     'no-underscore-dangle': 'off',
     'typescript/no-unsafe-type-assertion': 'off',
     'unicorn/no-new-array': 'off',
-    // Like the rule against type assertions, these two reject the casts by which tests pass stand-ins and bad input.
-    'typescript/no-unsafe-class-instance-assignment': 'off',
-    'typescript/no-unsafe-never': 'off',
     // The compiler's `noImplicitReturns` checks this, and allows `return f()` in a function that returns nothing.
     'typescript/consistent-return': 'off',
     // It rejects `void (await f())`, which drops a result that a callback must not return.
     'typescript/no-meaningless-void-operator': 'off',
-    // It misses `this[name]()` and `||=`.
-    'no-unused-private-class-members': 'off',
   },
   // A later override replaces a rule's earlier options, so each override repeats all restrictions of its folder.
   overrides: [
@@ -296,6 +291,16 @@ export default defineConfig({
         'vitest/expect-expect': ['error', { assertFunctionNames: ['expect', 'expect*', 'fc.assert'] }],
         'unicorn/consistent-function-scoping': 'off',
       },
+    },
+    // Tests pass stand-ins and bad input by casts.
+    {
+      files: ['**/*.test.ts', '**/testing/**', 'simulator/src/scenarios/**'],
+      rules: { 'typescript/no-unsafe-class-instance-assignment': 'off', 'typescript/no-unsafe-never': 'off' },
+    },
+    // These call their private methods as `this[name]()`, which the rule does not follow.
+    {
+      files: ['simulator/src/swarm/variables/writer.ts', 'tools/chaos/faults.ts'],
+      rules: { 'no-unused-private-class-members': 'off' },
     },
   ],
   ignorePatterns: ['**/dist/**'],

@@ -30,6 +30,7 @@ export class Items {
     const texts = client.bucket(bucket, { format: 'text', merge: (values: string[]) => values.at(-1) });
     // The newest value wins, so an update that went on without the key's owners would erase what they hold.
     const update: Bucket<string>['update'] = (key: string, change: never, options?: WriteOptions) =>
+      // oxlint-disable-next-line typescript/no-unsafe-never -- `never` lets one function forward every overload.
       texts.update(key, change, { ...options, r: options?.r ?? 'quorum' });
     this.texts = { ...texts, update };
     this.#bytes = client.bucket(bucket, {

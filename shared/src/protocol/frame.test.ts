@@ -264,7 +264,7 @@ describe('frame size', () => {
       singleAttempt: false,
     }));
     const largest = {
-      ...must(lead, 'a lead'),
+      ...lead,
       key: new Uint8Array(1 + 128 + 1024),
       context: { history: { actors: [], ranges: [] }, writes },
       body: new Uint8Array(BODY_BYTES_MAX),

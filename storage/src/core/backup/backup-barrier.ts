@@ -67,6 +67,7 @@ const WAIT_MS = 2_500;
 export class BackupBarrier {
   private readonly node: BarrierNode;
   private gathering: Gathering | undefined;
+  // oxlint-disable-next-line no-unused-private-class-members -- `||=` reads it.
   private hasRecordedTransactions = false;
 
   constructor(node: BarrierNode) {
