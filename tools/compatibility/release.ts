@@ -34,6 +34,9 @@ export class Release {
     // A test that compiles examples names these by their paths.
     for (const path of ['node_modules/.bin', 'node_modules/@types'])
       symlinkSync(join(ROOT, path), join(this.root, path));
+    // Tests up to 0.6.0 do not await `fc.assert` and `fc.sample`, which return promises from fast-check 5 on.
+    if (this.read('package.json').includes('"fast-check": "4.'))
+      symlinkSync(join(ROOT, 'node_modules/fast-check4'), join(this.root, 'node_modules/fast-check'));
     this.#redirect(SERVERS);
   }
 
