@@ -25,6 +25,9 @@ it(`a cluster upgrades from ${LAST_RELEASE}, and rolls back with the new manifes
   cpSync(upstream, kept, { recursive: true });
   await apply({ tag: LAST_RELEASE });
   await expectRunning(LAST_RELEASE);
+  // For the first 30 s, DNS may lead to only one NATS server, and the upgrade could restart that one. A server counts as
+  // available once that time is over.
+  await kubectl('wait --for=jsonpath={.status.availableReplicas}=3 --timeout=2m statefulset/nats');
 
   await expectNoFailureDuring(async () => {
     await manual(
