@@ -25,8 +25,8 @@ it(`a cluster upgrades from ${LAST_RELEASE}, and rolls back with the new manifes
   cpSync(upstream, kept, { recursive: true });
   await apply({ tag: LAST_RELEASE });
   await expectRunning(LAST_RELEASE);
-  // For the first 30 s, DNS may lead to only one NATS server, and the upgrade could restart that one. A server counts as
-  // available once that time is over.
+  // For 30 s after the first apply, cached DNS answers may lead to only one NATS server, which the upgrade restarts.
+  // The StatefulSet's `minReadySeconds` is longer, so all three can be reached once they count as available.
   await kubectl('wait --for=jsonpath={.status.availableReplicas}=3 --timeout=2m statefulset/nats');
 
   await expectNoFailureDuring(async () => {
