@@ -79,9 +79,11 @@ describe.runIf(CAN_RUN)('operators who share a cluster', { timeout: 600_000 }, (
   it('an overlay of 0.2.0 cannot undo what a clone has revoked and rotated, and the clone survives pruning', async () => {
     const { home, sh, read, tokens, mounted } = setUp();
     const released = join(previousReleaseIn(home, RELEASE.v020), 'cli/bin/circlet.mjs');
-    await sh(`export CLI=${released}; init old; k grant old leaked; k grant old shop --namespace $NS
+    await sh(`export CLI=${released}; init old; k grant old leaked --bucket carts; k grant old shop --bucket carts --namespace $NS
       kubectl apply -k old; kubectl apply -f old/secrets/applications; clone old new`);
-    expect(await sh('k grant old unapplied 2>&1')).toMatch(/circlet kubernetes upgrade.*kubectl apply -k/s);
+    expect(await sh('k grant old unapplied --bucket carts 2>&1')).toMatch(
+      /circlet kubernetes upgrade.*kubectl apply -k/s,
+    );
     expect(await sh('k credentials old')).not.toContain('unapplied');
     expect(await sh('k upgrade old 2>&1')).toContain('An apply would add unapplied.');
     expect(read('old/kustomization.yaml')).toContain('secretGenerator');
@@ -123,7 +125,7 @@ describe.runIf(CAN_RUN)('operators who share a cluster', { timeout: 600_000 }, (
     await expect(sh('cp saved/* a/secrets; k credentials a')).rejects.toThrow('kubernetes recover a');
     await sh('k recover a; kubectl apply -k a; k recover a');
     expect(await mounted()).toEqual(before);
-    await sh('k grant a shop');
+    await sh('k grant a shop --bucket carts');
     expect(await tokens()).toEqual(['admin', 'shop']);
   });
 
@@ -162,7 +164,7 @@ describe.runIf(CAN_RUN)('operators who share a cluster', { timeout: 600_000 }, (
     const { sh, tokens, restarted } = setUp();
     await sh('init a; kubectl apply -k a; clone a b; cp -a a c');
     await sh(
-      'for each in a b c; do k grant $each $each & jobs="$jobs $!"; done; for job in $jobs; do wait $job; done',
+      'for each in a b c; do k grant $each $each --bucket carts & jobs="$jobs $!"; done; for job in $jobs; do wait $job; done',
     );
     expect(await tokens()).toEqual(['a', 'admin', 'b', 'c']);
     expect(await restarted()).toEqual([]);
@@ -178,7 +180,7 @@ describe.runIf(CAN_RUN)('operators who share a cluster', { timeout: 600_000 }, (
     const before = await mounted();
     const kubectl = `#!/bin/sh\n[ -e cut ] && exit 1\ncase "$*" in delete*circlet-access*) touch cut; esac\nPATH=\${PATH#*:} exec kubectl "$@"`;
     writeFileSync(join(home, 'kubectl'), kubectl, { mode: 0o755 });
-    await expect(sh('PATH=$PWD:$PATH k grant a shop')).rejects.toThrow('completes it');
+    await expect(sh('PATH=$PWD:$PATH k grant a shop --bucket carts')).rejects.toThrow('completes it');
     await expect(tokens()).rejects.toThrow('NotFound');
     await sh('k credentials b');
     expect(await mounted()).toEqual(before);
@@ -187,16 +189,16 @@ describe.runIf(CAN_RUN)('operators who share a cluster', { timeout: 600_000 }, (
   it("no command touches another cluster's secrets, and the saved copy only replaces lost ones", async () => {
     const { sh, tokens, mounted } = setUp();
     await sh(
-      'init a; kubectl apply -k a; k grant a leaked; cp a/secrets/saved.json older.json; k revoke a leaked',
+      'init a; kubectl apply -k a; k grant a leaked --bucket carts; cp a/secrets/saved.json older.json; k revoke a leaked',
     );
     const before = await mounted();
     await expect(sh('kubectl apply -f older.json')).rejects.toThrow('has been modified');
     await sh('kubectl -n $NS delete secrets --all');
-    await expect(sh('k grant a shop')).rejects.toThrow('Disaster recovery');
+    await expect(sh('k grant a shop --bucket carts')).rejects.toThrow('Disaster recovery');
     await sh('kubectl create -f a/secrets/saved.json');
     expect(await mounted()).toEqual(before);
 
-    expect(await sh('init other; k grant other shop 2>&1')).toContain('holds another cluster');
+    expect(await sh('init other; k grant other shop --bucket carts 2>&1')).toContain('holds another cluster');
     expect(await tokens()).toEqual(['admin']);
     await sh('kubectl -n $NS delete secrets --all; kubectl apply -k other; k upgrade other');
     await expect(sh('k revoke a shop')).rejects.toThrow('Switch the context');
@@ -205,7 +207,7 @@ describe.runIf(CAN_RUN)('operators who share a cluster', { timeout: 600_000 }, (
 
   it('edit changes rights and S3 keys, and refuses a bad file and a lost update', async () => {
     const { home, sh, tokens } = setUp();
-    await sh('init a; kubectl apply -k a; k grant a shop');
+    await sh('init a; kubectl apply -k a; k grant a shop --bucket carts');
     await expect(sh('echo {} | k edit a access.json')).rejects.toThrow('would refuse');
     await expect(sh(`echo '{"tokens":[]}' | k edit a access.json`)).rejects.toThrow(
       "would remove admin, shop, and lock out the operator's token",
@@ -223,7 +225,9 @@ describe.runIf(CAN_RUN)('operators who share a cluster', { timeout: 600_000 }, (
       return sh(`TMPDIR=$PWD EDITOR='sh editor' script -qec '${circlet} edit a access.json' /dev/null`);
     };
     expect(await edit('sed -i s/shop/store/ $1')).toContain('add store and remove shop');
-    await expect(edit(`sed -i s/store/lost/ $1; ${circlet} grant a blog`)).rejects.toMatchObject({
+    await expect(
+      edit(`sed -i s/store/lost/ $1; ${circlet} grant a blog --bucket carts`),
+    ).rejects.toMatchObject({
       stdout: expect.stringMatching(/Your text is in.*another command/s),
     });
     expect(await tokens()).toEqual(['admin', 'blog', 'store']);

@@ -88,7 +88,7 @@ it.runIf(CAN_RUN && hasHistory(PREVIOUS))(
       {},
       previousReleaseIn(home, PREVIOUS),
     );
-    await kubernetes('grant', 'shop', '--namespace', 'web');
+    await kubernetes('grant', 'shop', '--namespace', 'web', '--bucket', '*');
     const [old, oldShop] = [secrets(), shopSecret()];
     await using cluster = new OverlayProcesses(overlay, home);
     await cluster.start();

@@ -43,11 +43,12 @@ test('a mistaken grant, revoke or rotate names its cause and changes no file', a
   rmSync(join(directory, 'upstream/kustomize/base/nats/routes.conf'));
   const before = filesIn(directory);
   for (const [line, cause] of Object.entries({
-    'grant admin': 'already has a token',
-    'grant ../shop': 'no name for Kubernetes',
+    'grant shop': "required option '--bucket",
+    'grant admin --bucket carts': 'already has a token',
+    'grant ../shop --bucket carts': 'no name for Kubernetes',
     'grant shop --bucket=': 'would refuse',
-    'grant shop --expires 90': 'such as 90d',
-    'grant shop --expires 90d': 'circlet kubernetes upgrade',
+    'grant shop --bucket carts --expires 90': 'such as 90d',
+    'grant shop --bucket carts --expires 90d': 'circlet kubernetes upgrade',
     'revoke shop': 'It has: admin',
     'revoke admin': 'backup job',
     'rotate token': 'give a name',
@@ -61,11 +62,13 @@ test('a mistaken grant, revoke or rotate names its cause and changes no file', a
   expect(filesIn(directory)).toEqual(before);
 });
 
-test('kubernetes grant says that a token covers all buckets by default, and what a clone of the overlay lacks', async () => {
+test('kubernetes grant says which buckets a token covers, and what a clone of the overlay lacks', async () => {
   const directory = await newOverlay();
-  expect((await run(directory, 'grant shop')).stderr).toContain('shop has the rights read,write on *.');
+  expect((await run(directory, 'grant shop --bucket *')).stderr).toContain(
+    'shop has the rights read,write on *.',
+  );
   rmSync(join(directory, 'secrets'), { recursive: true });
-  expect((await run(directory, 'grant blog')).stderr).toContain('a clone needs your copy');
+  expect((await run(directory, 'grant blog --bucket posts')).stderr).toContain('a clone needs your copy');
 });
 
 test('the next command completes a change of secrets that stopped halfway', async () => {
@@ -79,6 +82,6 @@ test('the next command completes a change of secrets that stopped halfway', asyn
 test('a command does not overwrite the secrets that another has changed meanwhile', async () => {
   const folder = new SecretsFolder(await newOverlay());
   const text = folder.read('access.json');
-  await run(folder.directory, 'grant shop');
+  await run(folder.directory, 'grant shop --bucket carts');
   expect(() => folder.change({ 'access.json': text })).toThrow('another command');
 });

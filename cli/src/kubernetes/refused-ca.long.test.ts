@@ -41,7 +41,7 @@ describe.runIf(BUN !== undefined && hasHistory(RELEASE.v020))(
       for (const line of [
         'upgrade',
         'renew',
-        'grant shop',
+        'grant shop --bucket carts',
         'revoke shop',
         'credentials',
         'rotate --continue',

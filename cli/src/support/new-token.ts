@@ -14,7 +14,7 @@ export interface TokenEntry extends TokenHash {
   readonly next?: TokenHash | undefined;
 }
 
-/** Returns a random bearer token, and its entry. Without `buckets`, it has its rights on all of them. */
+/** Returns a random bearer token, and its entry. */
 export function newToken(
   name: string,
   buckets: readonly string[],
@@ -22,7 +22,7 @@ export function newToken(
   lifetimeMs: number = Number.POSITIVE_INFINITY,
 ): { token: string; entry: TokenEntry } {
   const token = `circlet_${randomBytes(32).toString('base64url')}`;
-  const grants = [{ buckets: buckets.length === 0 ? ['*'] : buckets, may }];
+  const grants = [{ buckets, may }];
   const expiresAt = Number.isFinite(lifetimeMs) ? new Date(Date.now() + lifetimeMs).toISOString() : undefined;
   return { token, entry: { name, sha256: hash('sha256', token, 'hex'), grants, expiresAt } };
 }

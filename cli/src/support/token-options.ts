@@ -11,11 +11,10 @@ export interface TokenOptions {
 
 export function addTokenOptions(command: Command): void {
   command
-    .option(
+    .requiredOption(
       '--bucket <name>',
-      'bucket to grant access to, or a prefix followed by *; repeatable',
+      "bucket to grant access to, a prefix followed by *, or '*' for all; required and repeatable",
       collect,
-      [],
     )
     .option('--may <rights>', `any of ${RIGHTS.join(',')}`, parseRights, ['read', 'write'])
     .option('--expires <duration>', 'lifetime of the token, such as 90d (default: never)', parseLifetime);
@@ -29,7 +28,7 @@ export function parseLifetime(text: string): number {
   return ms;
 }
 
-function collect(bucket: string, previous: readonly string[]): readonly string[] {
+function collect(bucket: string, previous: readonly string[] = []): readonly string[] {
   return [...previous, bucket];
 }
 

@@ -108,7 +108,7 @@ test("a rotation of the operator's token waits for the coordinators' reload, and
 
 test('a new CA signs nothing until the applications have restarted with it, and renew works at every step', async () => {
   const { directory, rotate, read, show, reasons } = await setUp();
-  await callCli(['kubernetes', 'grant', directory, 'shop', '--namespace', 'web']);
+  await callCli(['kubernetes', 'grant', directory, 'shop', '--namespace', 'web', '--bucket', 'carts']);
   const shop = () => secret('shop-circlet', JSON.parse(read('applications/shop.json')).stringData);
   const renew = async () => (await callCli(['kubernetes', 'renew', directory])).code;
   show([shop()], [], 'web');

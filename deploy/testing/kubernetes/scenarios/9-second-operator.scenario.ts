@@ -7,7 +7,7 @@ import { kubectl, manual, sh } from '../shell.ts';
 it('a second operator revokes and rotates from a clone, and an older copy undoes nothing', {
   timeout: 1_800_000,
 }, async () => {
-  await sh(`${(await startOver()).init}\ncirclet kubernetes grant my-cluster leaked`);
+  await sh(`${(await startOver()).init}\ncirclet kubernetes grant my-cluster leaked --bucket b`);
   await apply();
   await expectHealthy();
   const leakedWrites = () =>
@@ -22,7 +22,9 @@ it('a second operator revokes and rotates from a clone, and an older copy undoes
   const seed = () => kubectl('exec storage-0 -- node -p \'fs.readFileSync("/secrets/nats/seed", "utf8")\'');
   const oldSeed = await seed();
   await expectNoFailureDuring(async () => {
-    await sh('circlet kubernetes revoke my-cluster leaked & circlet kubernetes grant pipeline blog; wait $!');
+    await sh(
+      'circlet kubernetes revoke my-cluster leaked & circlet kubernetes grant pipeline blog --bucket posts; wait $!',
+    );
     const [coordinator] = await pods('coordinator');
     await expect
       .poll(async () => JSON.stringify(await logged(coordinator!.name, 'access_changed')))
