@@ -1,14 +1,19 @@
+import { once } from 'node:events';
 import { existsSync, readdirSync, readFileSync, writeFileSync } from 'node:fs';
+import { open } from 'node:fs/promises';
 import { dirname, join } from 'node:path';
 import type { KeyPage } from '@circlet/shared/api/objects.ts';
-import { edit } from '@circlet/cluster/testing/fault-proxy.ts';
+import { edit, silence } from '@circlet/cluster/testing/fault-proxy.ts';
+import { must } from '@circlet/shared/assert.ts';
 import { temporaryFolder } from '@circlet/shared/testing/temporary-folder.ts';
 import { expect, test } from 'vitest';
-import { type CliResult, jsonOf } from '../../testing/cli.ts';
-import { bucket, cluster, overfill, proxy, useCluster } from '../../testing/cluster.ts';
+import { type CliResult, jsonOf, startCli } from '../../testing/cli.ts';
+import { bucket, cluster, overfill, problem, proxy, useCluster } from '../../testing/cluster.ts';
 import { callCli } from '../../testing/in-process.ts';
 
 await useCluster();
+
+const MARK = '{"key":';
 
 const run = async (...args: string[]): Promise<CliResult> =>
   await callCli(['export', '--url', proxy.url, bucket, ...args]);
@@ -60,7 +65,9 @@ test('a key with more values than any response holds is marked, and export and g
   const result = await run();
   expect(result.code).toBe(1);
   expect(result.stderr).toContain('the export is incomplete: 1 key had');
-  expect(jsonOf(result)).toMatchObject(partial);
+  const [line = '', last] = result.stdout.toString().split('\n');
+  expect(JSON.parse(line)).toMatchObject(partial);
+  expect(last).toBe(MARK);
   const got = await callCli(['get', '--url', proxy.url, bucket, 'k', '-o', 'json']);
   expect(got.stderr).toContain('has 16 concurrent values');
   expect(jsonOf(got)).toMatchObject(partial);
@@ -107,20 +114,60 @@ test.each([
   expect(readdirSync(dirname(file))).toEqual(['b.ndjson']);
 });
 
-test('a failed export to stdout ends with a truncated line, so that importing it fails', async () => {
-  await put('k', 'one');
-  proxy.next(edit<KeyPage>((page) => ({ ...page, cursor: 'invalid' })));
-  const exported = await run();
-  expect(exported.code).not.toBe(0);
-  const folder = temporaryFolder();
-  writeFileSync(join(folder, 'part.ndjson'), exported.stdout);
-  const imported = await callCli([
-    'import',
-    '--url',
-    cluster.url,
-    `${bucket}-copy`,
-    join(folder, 'part.ndjson'),
-  ]);
+async function expectImportToFail(exported: Buffer, stored: number): Promise<void> {
+  const args = ['import', '--url', cluster.url, `${bucket}-copy`, '-', '-o', 'json'];
+  const imported = await callCli(args, { stdin: exported });
   expect(imported.code).toBe(1);
   expect(imported.stderr).toContain('the export is incomplete');
+  const copied = await callCli(['ls', '--url', cluster.url, `${bucket}-copy`]);
+  expect(copied.stdout.toString().split('\n')).toHaveLength(stored + 1);
+}
+
+test.each([
+  ['fails after a page', edit<KeyPage>((page) => ({ ...page, cursor: 'invalid' })), [], 1],
+  ['fails at once', problem('forbidden'), [], 0],
+  ['fails with --file /dev/stdout', problem('forbidden'), ['--file', '/dev/stdout'], 0],
+  ['is incomplete', edit<KeyPage>((page) => ({ ...page, complete: false, missing: [3] })), [], 1],
+])(
+  'an export to a pipe that %s ends with a truncated line, so that importing it fails',
+  async (_, fault, args, stored) => {
+    await put('k', 'one');
+    proxy.next(fault);
+    const exported = await run('--retry-for', '0s', ...args);
+    expect(exported.code).not.toBe(0);
+    await expectImportToFail(exported.stdout, stored);
+  },
+);
+
+test.each([
+  ['SIGINT', 130],
+  ['SIGTERM', 143],
+  ['SIGHUP', 129],
+] as const)('an export that %s ends leaves a truncated line in redirected output', async (signal, code) => {
+  await put('k', 'one');
+  proxy.fault = ({ path }) => (path.startsWith('/v1/atomic/') ? silence : undefined);
+  const file = join(temporaryFolder(), 'b.ndjson');
+  await using output = await open(file, 'w');
+  const { child, done } = startCli(['export', '--url', proxy.url, bucket], { stdout: output.fd });
+  await expect.poll(() => readFileSync(file, 'utf8'), { timeout: 60_000 }).toContain('one');
+  child.kill(signal);
+  expect((await done).code).toBe(code);
+  await expectImportToFail(readFileSync(file), 1);
+});
+
+test('after a signal, a slow reader gets the lines that were being written, and then the truncated one', async () => {
+  await put('k', 'v'.repeat(500_000));
+  proxy.fault = ({ path }) => (path.startsWith('/v1/atomic/') ? silence : undefined);
+  const { child, done } = startCli(['export', '--url', proxy.url, bucket]);
+  const reader = must(child.stdout, 'stdout');
+  await once(reader, 'data');
+  reader.pause();
+  child.kill('SIGTERM');
+  // Each turn takes one chunk, so the pipe stays full.
+  reader.on('data', () => {
+    reader.pause();
+    setImmediate(() => reader.resume());
+  });
+  reader.resume();
+  await expectImportToFail((await done).stdout, 1);
 });

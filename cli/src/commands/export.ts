@@ -1,3 +1,4 @@
+import { setImmediate } from 'node:timers/promises';
 import type { KeyPage, RawClient, Sibling } from '@circlet/client/index.ts';
 import type { Command } from 'commander';
 import { EXIT, type ExitCode } from '../output/exit-codes.ts';
@@ -5,18 +6,12 @@ import { atomicExportLine, exportLine, inBucket, propertiesLine } from '../outpu
 import { explaining, Failure, usageFailure } from '../output/failure.ts';
 import { formatCount, plural, printableJson } from '../output/human.ts';
 import { type Display, showProgress } from '../import/report/display.ts';
-import { openOutputFile } from '../output/output-file.ts';
+import { openExportOutput } from '../output/export-output.ts';
+import type { OutputFile } from '../output/output-file.ts';
 import { lacksAtomicRoutes, mayHaveAtomicKeys } from '../support/atomic-option.ts';
 import { type Catalog, catalogOf } from '../support/catalog.ts';
 import { clientFrom } from '../support/settings.ts';
-import {
-  say,
-  sayError,
-  sayWarning,
-  stdoutIsClosed,
-  stdoutIsTerminal,
-  writeData,
-} from '../output/terminal.ts';
+import { say, sayError, sayWarning, stdoutIsClosed, stdoutIsTerminal } from '../output/terminal.ts';
 import { isGrantedLock, leftOutLocks } from '../support/locks.ts';
 import { checkedBucket } from '../support/name-checks.ts';
 import { withRetry } from '../support/with-retry.ts';
@@ -75,6 +70,7 @@ export function addExport(program: Command): void {
     if (options.asOfBackup === true && options.fromBackup === undefined)
       throw usageFailure('--as-of-backup needs --from-backup.');
     if (bucket !== undefined) checkedBucket(bucket);
+    await using out = await openExportOutput(options.file);
     using scratch = new DisposableStack();
     const source =
       options.fromBackup === undefined
@@ -82,7 +78,7 @@ export function addExport(program: Command): void {
         : await backupSource(options.fromBackup, bucket, options, scratch);
     const catalog =
       bucket === undefined ? await source.catalog() : { withData: [bucket], withProperties: [] };
-    process.exitCode = await exportAll(source, catalog, options);
+    process.exitCode = await exportAll(source, catalog, out, options);
   });
 }
 
@@ -104,6 +100,8 @@ function clusterSource(options: Options): Source {
   };
 }
 
+const KEYS_PER_TURN = 100;
+
 async function backupSource(
   location: string,
   only: string | undefined,
@@ -116,7 +114,10 @@ async function backupSource(
     catalog: async () => backup.catalog(),
     expired: () => backup.expired(),
     async keys(bucket, isAtomic, write) {
+      let count = 0;
       for (const object of backup.objects(bucket, isAtomic)) {
+        // Reading the store and writing stdout can both be synchronous, and a signal needs the event loop.
+        if (++count % KEYS_PER_TURN === 0) await setImmediate();
         if (stdoutIsClosed()) break;
         await write([object]);
       }
@@ -125,8 +126,13 @@ async function backupSource(
   };
 }
 
-async function exportAll(source: Source, catalog: Catalog, options: Options): Promise<ExitCode> {
-  await using out = options.file === undefined ? undefined : await openOutputFile(options.file);
+async function exportAll(
+  source: Source,
+  catalog: Catalog,
+  out: OutputFile,
+  options: Options,
+): Promise<ExitCode> {
+  const hasFile = options.file !== undefined;
   let settled = 0;
   let atomicKeys = 0;
   let locks = 0;
@@ -135,12 +141,12 @@ async function exportAll(source: Source, catalog: Catalog, options: Options): Pr
   let partial = 0;
   // On stdout, the data itself shows progress. A whole cluster takes long enough to need more in a pipe.
   const display: Display | undefined =
-    out !== undefined || (options.all === true && !stdoutIsTerminal())
+    hasFile || (options.all === true && !stdoutIsTerminal())
       ? showProgress(() => ({ settled, failed: 0, position, totalBytes: undefined, trouble: undefined }))
       : undefined;
   const write = async (lines: readonly string[]): Promise<void> => {
     const text = lines.join('');
-    await (out === undefined ? writeData(stdoutIsTerminal() ? printableJson(text) : text) : out.write(text));
+    await out.write(!hasFile && stdoutIsTerminal() ? printableJson(text) : text);
     position += Buffer.byteLength(text);
   };
   const writeKeys = async (bucket: string, lines: readonly string[]): Promise<void> => {
@@ -184,14 +190,7 @@ async function exportAll(source: Source, catalog: Catalog, options: Options): Pr
     }
     return [ordinary, atomic];
   };
-  const [missingOrdinary, missingAtomic] = await writeAll()
-    .catch(async (error: unknown) => {
-      // A reader of redirected output never sees the exit code, so end with a truncated line, which `import`
-      // rejects.
-      if (out === undefined && position > 0 && !stdoutIsTerminal()) await writeData('{"key":');
-      throw error;
-    })
-    .finally(() => display?.stop());
+  const [missingOrdinary, missingAtomic] = await writeAll().finally(() => display?.stop());
 
   const missing = Math.max(missingOrdinary, missingAtomic);
   const code = missing === 0 && partial > 0 ? EXIT.failure : exitFor(missing);
@@ -203,18 +202,18 @@ async function exportAll(source: Source, catalog: Catalog, options: Options): Pr
         'Resolve the values that were written, and export again.',
     );
   }
-  if (code !== EXIT.ok && out?.atomic === true) {
+  if (code !== EXIT.ok && out.atomic) {
     sayError(
       `${options.file} was not written. To keep an incomplete export, leave out --file and redirect stdout.`,
     );
     return code;
   }
-  await out?.commit();
+  if (code === EXIT.ok) await out.commit();
   const scope =
     options.all === true
       ? ` of ${plural(catalog.withData.length, 'bucket')}, and the properties of ${formatCount(catalog.withProperties.length)}`
       : '';
-  if (out !== undefined && !stdoutIsClosed())
+  if (hasFile && !stdoutIsClosed())
     say(
       `exported ${plural(settled, 'key')}${atomicKeys > 0 ? ` (${formatCount(atomicKeys)} atomic)` : ''}${scope}`,
     );

@@ -72,7 +72,7 @@ async function openTarget(path: string): Promise<OutputFile> {
 }
 
 /** Not opened by its name, which fails where stdout is a socket. */
-const STDOUT: OutputFile = {
+export const STDOUT: OutputFile = {
   atomic: false,
   write: writeData,
   commit: () => Promise.resolve(),
