@@ -4,9 +4,10 @@ import type { Readable } from 'node:stream';
 import { connect } from '@circlet/client/index.ts';
 import { deadUrl, respond } from '@circlet/cluster/testing/fault-proxy.ts';
 import { expect, onTestFinished, test } from 'vitest';
-import { startCli } from '../../testing/cli.ts';
+import { runCli, startCli } from '../../testing/cli.ts';
 import { bucket, cluster, proxy, useCluster } from '../../testing/cluster.ts';
 import { callCli } from '../../testing/in-process.ts';
+import { KEEPER } from '../lock/messages.ts';
 
 await useCluster();
 
@@ -47,6 +48,17 @@ test('lock does not run the command if the lock stays held, and leaves the queue
   expect((await done).stdout).toHaveLength(0);
   expect(child.signalCode).toBe('SIGINT');
   expect(await queue()).toBeUndefined();
+});
+
+test("on a terminal, the keeper's messages escape the lock's name", async () => {
+  const key = 'a\u001B[41m\u202Eb';
+  await using _ = await locks().lock(key);
+  const onTerminal = `if (!process.env.${KEEPER}) process.stderr.isTTY = true`;
+  const { stderr } = await runCli(['lock', bucket, key, '--wait', '0s', '--', 'true'], {
+    env: { CIRCLET_URL: cluster.url, FORCE_COLOR: '1' },
+    nodeArgs: ['--import', `data:text/javascript,${onTerminal}`],
+  });
+  expect(stderr).toContain(String.raw`circlet: ${bucket}/a\u{1b}[41m\u{202e}b is still locked`);
 });
 
 test.each([

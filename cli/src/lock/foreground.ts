@@ -1,8 +1,10 @@
 import { fork } from 'node:child_process';
 import { randomBytes } from 'node:crypto';
 import { once } from 'node:events';
+import { createInterface } from 'node:readline';
 import { EXIT } from '../output/exit-codes.ts';
 import { Failure } from '../output/failure.ts';
+import { say } from '../output/terminal.ts';
 import { FORWARDED, LockedCommand, statusOf } from './locked-command.ts';
 import { type FromKeeper, KEEPER, type ToKeeper } from './messages.ts';
 
@@ -19,12 +21,13 @@ export async function runInForeground(
   await command.prepare();
   const [, entry = '', ...args] = process.argv;
   const keeper = fork(entry, args, {
-    env: { ...process.env, [KEEPER]: mark },
+    env: { ...process.env, [KEEPER]: mark, FORCE_COLOR: undefined },
     // The token file can be one of the descriptors.
     stdio: [STDIN.has(tokenFile) ? 'inherit' : 'ignore', 'ignore', 'pipe', ...command.stdio.slice(3), 'ipc'],
     detached: true,
   });
-  keeper.stderr?.on('data', (chunk: Buffer) => process.stderr.write(chunk));
+  // The keeper writes plain text to a pipe. Only this process knows whether that must be escaped for a terminal.
+  if (keeper.stderr) createInterface({ input: keeper.stderr }).on('line', say);
   // Sending fails only if the keeper has ended, which is handled below.
   const tell = (message: ToKeeper): void => void keeper.send(message, () => undefined);
 
