@@ -5,7 +5,7 @@ import { isObject } from '@circlet/client/shape.ts';
 import { type Command, InvalidArgumentError } from 'commander';
 import { noteExpiry } from '../output/expiry.ts';
 import { usageFailure } from '../output/failure.ts';
-import { say, sayWarning, stderrIsTerminal } from '../output/terminal.ts';
+import { say, sayWarning } from '../output/terminal.ts';
 import { printCounter, printWriteResult } from '../output/write-result.ts';
 import {
   addIdempotencyOptions,
@@ -111,11 +111,12 @@ async function patch(
     () => client.patch(bucket, key, operations, { ifMatch, ttlSeconds: ttl, keepTtl, ...idempotency }),
     { action, idempotencyKey, repeatHint: repeatHintOf(idempotency, 'write', true), retryFor },
   );
-  if (options.o === 'json') return await printWriteResult(bucket, key, result, idempotencyKey);
-  if (result.counter !== undefined) await printCounter(result.counter);
-  noteExpiry(result);
-  // A script that counts in a loop should not pay for a second request.
-  if (stderrIsTerminal() && (await hasOtherKey(client, bucket, key, { atomic: true })))
+  if (options.o === 'json') await printWriteResult(bucket, key, result, idempotencyKey);
+  else {
+    if (result.counter !== undefined) await printCounter(result.counter);
+    noteExpiry(result);
+  }
+  if (await hasOtherKey(client, bucket, key, { atomic: true }))
     say(`A separate ordinary key has this name. The ${verb} changed only the atomic one.`);
 }
 

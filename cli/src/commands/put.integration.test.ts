@@ -120,12 +120,12 @@ test('put reports after a 429 that nothing was written, and with --retry-for sto
     /^circlet: cannot write b\d+\/k: overloaded \(429\).* Nothing was written\. .*\n$/,
   );
   expect((await put([bucket, 'k', 'v', '--retry-for', '30s'])).code).toBe(0);
-  expect(proxy.seen).toHaveLength(3);
+  expect(proxy.sent('PUT')).toHaveLength(3);
   expect(await valueCount()).toBe(1);
 });
 
 test('put reports an unknown outcome, and the suggested repeat stores the value only once', async () => {
-  proxy.next(timedOut, undefined, timedOut);
+  proxy.next(timedOut);
   const result = await put([bucket, 'k', 'v']);
   expect(result.code).toBe(5);
   expect(result.stderr).toMatch(
@@ -136,6 +136,7 @@ test('put reports an unknown outcome, and the suggested repeat stores the value 
   expect(proxy.sent('PUT')).toHaveLength(2);
   expect(await valueCount()).toBe(1);
   // The same holds for a retry within one run.
+  proxy.next(timedOut);
   expect((await put([bucket, 'l', 'v', '--retry-for', '30s'])).code).toBe(0);
   expect(proxy.sent('PUT')).toHaveLength(4);
   expect(await valueCount()).toBe(2);
@@ -332,7 +333,8 @@ test('put --replace retries a lost response as the same write, without reading a
   await put([bucket, 'k', 'old']);
   proxy.next(undefined, loseResponse);
   expect((await put([bucket, 'k', 'new', '--replace', '--retry-for', '30s'])).code).toBe(0);
-  expect(proxy.seen.map(({ method }) => method)).toEqual(['PUT', 'GET', 'PUT', 'PUT']);
+  const ordinary = proxy.seen.filter(({ path }) => path.startsWith('/v1/kv/'));
+  expect(ordinary.map(({ method }) => method)).toEqual(['PUT', 'GET', 'PUT', 'PUT']);
   expect(await texts('k')).toEqual(['new']);
 });
 
@@ -368,7 +370,7 @@ test('a delete with a context sends and prints a generated or given idempotency 
   );
   const remove = async (...args: string[]) =>
     await callCli(['delete', '--url', proxy.url, bucket, 'k', '--context', context, ...args]);
-  const keys = () => proxy.seen.slice(1).map((each) => each.headers['idempotency-key']);
+  const keys = () => proxy.sent('DELETE').map((each) => each.headers['idempotency-key']);
   const own = await remove('-o', 'json');
   const { idempotencyKey }: { idempotencyKey: string } = JSON.parse(String(own.stdout));
   await remove('--idempotency-key', 'mine');

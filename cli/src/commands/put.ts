@@ -20,6 +20,7 @@ import {
 import { sendWrite } from '../support/send-write.ts';
 import { SIBLING_ROUNDS_MAX } from '../support/client-results.ts';
 import { checkedName } from '../support/name-checks.ts';
+import { mentionOtherKey } from '../support/other-kind.ts';
 import { withRetry } from '../support/with-retry.ts';
 import {
   addIdempotencyOptions,
@@ -118,6 +119,9 @@ async function put(
   );
   if (written.warning !== undefined) sayWarning(written.warning.replace(/^sibling: [^;]*/, SIBLING_WARNING));
   if (options.o === 'json') await printWriteResult(bucket, key, written, written.idempotencyKey);
+  // A context or an ETag comes from a key of this kind, so the user meant that one.
+  if (options.context === undefined && options.ifMatch === undefined)
+    await mentionOtherKey(client, bucket, key, options, 'write');
   return EXIT.ok;
 }
 

@@ -64,8 +64,7 @@ async function touch(bucket: string, key: string, options: Options): Promise<Exi
       rethrowAfterWrite,
     );
   } else if (touched !== undefined) noteExpiry(touched);
-  if (touched !== undefined) return EXIT.ok;
-  sayError(`${name} not found.`);
+  if (touched === undefined) sayError(`${name} not found.`);
   await mentionOtherKey(client, bucket, key, options, 'touch');
-  return EXIT.notFound;
+  return touched === undefined ? EXIT.notFound : EXIT.ok;
 }

@@ -1,5 +1,5 @@
 import { parseJsonText, placeOfMember, repeatedName } from '@circlet/shared/api/json-text.ts';
-import type { TransactionResult } from '@circlet/shared/api/transactions.ts';
+import type { TransactionOperation, TransactionResult } from '@circlet/shared/api/transactions.ts';
 import { parseJson } from '@circlet/client/bytes.ts';
 import { CircletError, type Explanation, type TransportResponse } from '@circlet/client/index.ts';
 import { asExplanation } from '@circlet/client/problems.ts';
@@ -11,7 +11,7 @@ import type { Command } from 'commander';
 import { EXIT } from '../output/exit-codes.ts';
 import { explain, Failure, usageFailure } from '../output/failure.ts';
 import { plural, printable } from '../output/human.ts';
-import { sayRaw, sayWarning, writeJson } from '../output/terminal.ts';
+import { say, sayRaw, sayWarning, writeJson } from '../output/terminal.ts';
 import { printCounter, rethrowAfterWrite } from '../output/write-result.ts';
 import { explanationOf } from '../support/explained.ts';
 import {
@@ -22,6 +22,7 @@ import {
   repeatHintOf,
 } from '../support/idempotency-options.ts';
 import { readValue } from '../support/input.ts';
+import { hasOtherKey } from '../support/other-kind.ts';
 import { sendWrite } from '../support/send-write.ts';
 import { addRetryOption, clientFrom, type GlobalOptions } from '../support/settings.ts';
 import { formatExplanation } from './explain.ts';
@@ -66,6 +67,24 @@ async function run(input: Input, options: Options): Promise<void> {
       rethrowAfterWrite,
     );
   } else for (const { counter } of result.results) if (counter !== undefined) await printCounter(counter);
+  // The coordinator has accepted the operations, so they have this shape.
+  const { operations } = JSON.parse(input.body) as { operations: TransactionOperation[] };
+  await mentionOrdinaryKeys(operations, options);
+}
+
+async function mentionOrdinaryKeys(
+  operations: readonly TransactionOperation[],
+  options: Options,
+): Promise<void> {
+  const client = clientFrom(options);
+  const writes = operations.filter(({ op }) => op !== 'check');
+  const found = await Promise.all(
+    writes.map(({ bucket, key }) => hasOtherKey(client, bucket, key, { atomic: true })),
+  );
+  for (const { bucket, key } of writes.filter((_, i) => found[i]))
+    say(
+      `A separate ordinary key has the name ${bucket}/${key}. The transaction changed only the atomic one.`,
+    );
 }
 
 async function send(

@@ -29,6 +29,8 @@ describe.each([
     ['explain get BUCKET k', 3],
     ['touch BUCKET k --ttl 1h', 3],
     ['delete BUCKET k', 0],
+    ['put BUCKET k v', 0],
+    ['put BUCKET k v --replace -o json', 0],
     ['ls BUCKET --prefix k', 0],
     ['ls BUCKET --start k -o json', 0],
   ])('%s gives it only if a key of the other kind matches', async (line, code) => {
@@ -39,6 +41,11 @@ describe.each([
     });
     await raw.put(bucket, 'k', 'v', { atomic });
     await expectAdvice(`${line} ${flag}`, code, advice);
+  });
+
+  test('touch gives it although it has found a key of its own kind', async () => {
+    for (const each of [true, false]) await raw.put(bucket, 'k', 'v', { atomic: each });
+    await expectAdvice(`touch BUCKET k --ttl 1h ${flag}`, 0, advice);
   });
 
   test('ls gives it beside keys of its own kind, and behind deleted keys', async () => {
@@ -60,10 +67,22 @@ test('a bulk delete of atomic keys mentions the ordinary keys that remain', asyn
   await expectAdvice('delete BUCKET --all --yes --atomic', 0, 'leave out --atomic');
 });
 
-test('increment tells a terminal that it has left an ordinary key alone', async () => {
-  await raw.put(bucket, 'k', '5');
-  const increment = () => callCli(argsOf('increment BUCKET k'), { terminal: 'stderr' });
-  await expect.poll(async () => (await increment()).stderr).toContain('separate ordinary key');
+test.each(['increment BUCKET k', 'patch BUCKET k [{"op":"increment","by":1}] -o json'])(
+  '%s says that it has left an ordinary key alone',
+  async (line) => {
+    await raw.put(bucket, 'k', '5');
+    await expectAdvice(line, 0, 'separate ordinary key');
+  },
+);
+
+test('a transaction names the ordinary keys that have the name of a key that it wrote', async () => {
+  await raw.put(bucket, 'both', '5');
+  const stdin = JSON.stringify(['new', 'both'].map((key) => ({ op: 'put', bucket, key, value: 1 })));
+  await expect
+    .poll(async () => (await callCli(argsOf('transaction -'), { stdin })).stderr)
+    .toBe(
+      `A separate ordinary key has the name ${bucket}/both. The transaction changed only the atomic one.\n`,
+    );
 });
 
 test.each(['watch BUCKET', 'watch BUCKET k'])('%s mentions an atomic key', async (line) => {

@@ -13,7 +13,7 @@ export async function mentionOtherKey(
   bucket: string,
   key: string,
   used: AtomicOption,
-  verb: 'read' | 'touch' | 'delete' | 'watch',
+  verb: 'read' | 'write' | 'touch' | 'delete' | 'watch',
 ): Promise<void> {
   const { kind, advice } = otherThan(used);
   if (await hasOtherKey(client, bucket, key, used))
