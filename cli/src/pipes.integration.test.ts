@@ -173,10 +173,13 @@ test('put takes the ETag that get prints, with or without its quotes', async () 
   await put('k', 'first');
   for (const quote of ['"', '']) {
     const read = jsonOf(await circlet(['get', bucket, 'k', '-o', 'json'])) as {
+      context: string;
       siblings: { etag: string }[];
     };
     const etag = read.siblings[0]?.etag.replaceAll('"', quote) ?? '';
-    expect((await circlet(['put', bucket, 'k', `<${quote}>`, '--if-match', etag])).code).toBe(0);
+    expect(
+      (await circlet(['put', bucket, 'k', `<${quote}>`, '--context', read.context, '--if-match', etag])).code,
+    ).toBe(0);
     expect(await texts('k')).toEqual([`<${quote}>`]);
   }
 });

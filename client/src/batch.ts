@@ -56,8 +56,7 @@ export async function runBatch(
     if (task instanceof CircletError) results[index] = task;
     else tasks.push(task);
   }
-  const run = http.mayResend ? runWithContexts : runChunk;
-  for (const chunk of chunksOf(tasks)) await run(http, chunk, options, results);
+  for (const chunk of chunksOf(tasks)) await runWithContexts(http, chunk, options, results);
   return results;
 }
 
@@ -155,15 +154,14 @@ function wireOperation(operation: BatchOperation): wire.BatchOperation {
   return { op, bucket, key, context, contentType, meta, ttlSeconds, keepTtl, replace, valueBase64 };
 }
 
-/** Gives each delete without a context that of a read, so that a repeat by the transport spares later values. */
+/** Gives each delete without a context that of a read, so that a repeat spares later values. */
 async function runWithContexts(
   http: Http,
   tasks: readonly Task[],
   options: CallOptions,
   results: BatchResult[],
 ): Promise<void> {
-  const isBlind = ({ operation }: Task): boolean =>
-    operation.op === 'delete' && needsContext(operation.op, operation);
+  const isBlind = ({ operation }: Task): boolean => operation.op === 'delete' && needsContext(operation);
   const blind = tasks.filter(isBlind);
   if (blind.length === 0) return await runChunk(http, tasks, options, results);
   const reads = await runBatch(
@@ -173,18 +171,23 @@ async function runWithContexts(
   );
   const ready = tasks.filter((task) => !isBlind(task));
   const unfinished: Task[] = [];
+  const existed = new Map<number, boolean>();
   for (const [at, task] of blind.entries()) {
     try {
       const read = readOrUndefined(reads[at] as BatchResult);
-      if (read === undefined) ready.push(task);
-      else if (read.context === undefined) results[task.index] = read;
+      if (read === undefined) {
+        ready.push(task);
+        continue;
+      }
+      existed.set(task.index, read.siblings.length > 0);
+      if (read.context === undefined) results[task.index] = read;
       else
         ready.push({
           ...(taskOf({ ...task.operation, op: 'delete', context: read.context }, task.index) as Task),
           mayBeApplied: task.mayBeApplied,
         });
       // The context covers only the siblings that fitted the response.
-      if (read !== undefined && read.omitted > 0) unfinished.push({ ...task, mayBeApplied: true });
+      if (read.omitted > 0) unfinished.push({ ...task, mayBeApplied: true });
     } catch (error) {
       results[task.index] = withOutcome(asCircletError(error), task.mayBeApplied ? 'unknown' : 'none');
     }
@@ -197,6 +200,10 @@ async function runWithContexts(
     options,
     results,
   );
+  for (const [index, hadValue] of existed) {
+    const result = results[index] as BatchResult;
+    if (!(result instanceof CircletError)) results[index] = { ...result, existed: hadValue };
+  }
 }
 
 /** `Http` retries a request that fails as a whole. This retries the operations that fail inside a response. */

@@ -76,8 +76,9 @@ describe.each([
 
   it('a conditional put whose response is lost succeeds on its retry', async () => {
     const { proxy, raw, name } = await setUp();
+    const { context, etag } = await raw.put(name, 'k', 'old');
     proxy.failNext('PUT', loseResponse);
-    await raw.put(name, 'k', 'mine', { ifAbsent: true });
+    await raw.put(name, 'k', 'mine', { context, ifMatch: etag });
     expect(await valuesOf(name, 'k')).toEqual(['mine']);
   });
 
@@ -96,11 +97,36 @@ describe.each([
       if (count('DELETE') === 3) await direct.bucket(name, { format: 'text' }).set('k', 'newer');
       return [respond(429), loseResponse][count('DELETE') - 1];
     };
-    const result = await raw.delete(name, 'k').catch((error) => error.outcome);
-    // Over fetch the delete has the context of a read, and can be repeated. Otherwise it is not.
-    expect([result, count('DELETE'), await valuesOf(name, 'k')]).toEqual(
-      fetch ? [expect.objectContaining({ context: expect.any(String) }), 3, ['newer']] : ['unknown', 2, []],
-    );
+    expect(await raw.delete(name, 'k')).toMatchObject({ existed: true });
+    expect(count('DELETE')).toBe(3);
+    expect(await valuesOf(name, 'k')).toEqual(['newer']);
+  });
+
+  it.each([
+    ['a delete', false, (raw, bucket) => raw.delete(bucket, 'k')],
+    ['an atomic delete', true, (raw, bucket) => raw.delete(bucket, 'k', { atomic: true })],
+    ['a batch', false, async (raw, bucket) => (await raw.batch([{ op: 'delete', bucket, key: 'k' }]))[0]],
+  ] satisfies [string, boolean, (raw: RawClient, bucket: string) => unknown][])(
+    "a proxy's repeat of %s spares a newer value, also with retries off",
+    async (_call, atomic, remove) => {
+      const { proxy, raw, name } = await setUp({ retry: false });
+      const keys = atomic ? direct.atomic(name) : direct.bucket(name);
+      await keys.set('k', 'old');
+      proxy.fault = ({ method, body }) =>
+        method === 'DELETE' || body.includes('"op":"delete"')
+          ? afterForwarding((forward) => keys.set('k', 'newer').then(forward))
+          : undefined;
+      expect(await remove(raw, name)).toMatchObject({ existed: true });
+      expect(await keys.get('k')).toBe('newer');
+    },
+  );
+
+  it('a token that may only write can still delete', async () => {
+    const { proxy, raw, name } = await setUp();
+    await raw.put(name, 'k', 'v');
+    proxy.failNext('GET', respond(403, { code: 'forbidden' }));
+    await raw.delete(name, 'k');
+    expect(await valuesOf(name, 'k')).toEqual([]);
   });
 
   it('the outcome stays unknown when a later attempt is refused', async () => {
@@ -248,29 +274,6 @@ describe('over a fetch that sends each write twice', () => {
     return connect({ url: cluster.url, retry: false, fetch: twice });
   }
 
-  it.each([
-    ['delete', (raw, bucket) => raw.delete(bucket, 'k')],
-    ['delete of a batch', (raw, bucket) => raw.batch([{ op: 'delete', bucket, key: 'k' }])],
-    ['put with ifMatch *', (raw, bucket) => raw.put(bucket, 'k', 'mine', { ifMatch: '*' })],
-  ] satisfies [string, (raw: RawClient, bucket: string) => unknown][])(
-    'a %s without a context replaces the old value and spares a newer one',
-    async (_call, write) => {
-      const name = newBucket();
-      await direct.raw.put(name, 'k', 'old');
-      await write(resending(async () => void (await direct.raw.put(name, 'k', 'newer'))).raw, name);
-      expect((await valuesOf(name, 'k')).filter((value) => value !== 'mine' && value !== '')).toEqual([
-        'newer',
-      ]);
-    },
-  );
-
-  it('a put with ifMatch * is refused by a key that was deleted', async () => {
-    const [{ raw }, bucket] = [resending(), newBucket()];
-    await raw.put(bucket, 'k', 'v');
-    await raw.delete(bucket, 'k');
-    expect((await failureOf(raw.put(bucket, 'k', 'v', { ifMatch: '*' }))).code).toBe('precondition_failed');
-  });
-
   it('a delete reads strictly, and fails if a proxy has removed the context', async () => {
     const proxy = await proxyTo(cluster.url);
     proxy.failNext('GET', respond(200, 'v', { 'circlet-trace-id': 't' }));
@@ -281,11 +284,10 @@ describe('over a fetch that sends each write twice', () => {
     expect(proxy.seen[0]?.query.get('sloppy')).toBe('false');
   });
 
-  it('a write without a context to a key that was never written has its usual result', async () => {
+  it('a delete without a context of a key that was never written has its usual result', async () => {
     const [{ raw }, bucket] = [resending(), newBucket()];
     expect(await raw.delete(bucket, 'k')).toMatchObject({ context: undefined });
     expect(await raw.batch([{ op: 'delete', bucket, key: 'k' }])).toMatchObject([{ siblings: [] }]);
-    expect((await failureOf(raw.put(bucket, 'k', 'v', { ifMatch: '*' }))).code).toBe('precondition_failed');
   });
 
   it.each([

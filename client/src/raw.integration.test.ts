@@ -51,15 +51,30 @@ describe.each([
     }
   });
 
-  it('raw writes apply ifAbsent and ifMatch', async () => {
+  it('raw writes of an ordinary key apply ifMatch beside a context', async () => {
     const name = newBucket();
-    const { etag } = await raw.put(name, 'k', 'first', { ifAbsent: true });
+    const { etag, context } = await raw.put(name, 'k', 'first');
     const failed = { code: 'precondition_failed', outcome: 'none', retryable: false, problem: { etag } };
-    expect(await failureOf(raw.put(name, 'k', 'second', { ifAbsent: true }))).toMatchObject(failed);
-    expect(await failureOf(raw.delete(name, 'k', { ifMatch: '"other"' }))).toMatchObject(failed);
-    await raw.put(name, 'k', 'second', { ifMatch: etag });
-    await raw.put(name, 'k', 'third', { ifMatch: '*' });
-    expect((await raw.get(name, 'k')).siblings.map(({ value }) => textOf(value))).toEqual(['third']);
+    expect(await failureOf(raw.delete(name, 'k', { context, ifMatch: '"other"' }))).toMatchObject(failed);
+    await raw.put(name, 'k', 'second', { context, ifMatch: etag });
+    expect((await raw.get(name, 'k')).siblings.map(({ value }) => textOf(value))).toEqual(['second']);
+  });
+
+  it('other conditions on an ordinary key are refused before anything is sent', async () => {
+    const proxy = await proxyTo(url);
+    const client = connect({ url: proxy.url }).raw;
+    for (const write of [
+      () => client.put('b', 'k', 'v', { ifAbsent: true }),
+      () => client.put('b', 'k', 'v', { ifAbsent: true, context: 'c' }),
+      () => client.put('b', 'k', 'v', { ifMatch: '*', replace: true }),
+      () => client.delete('b', 'k', { ifMatch: '"1"' }),
+    ])
+      expect(await failureOf(write())).toMatchObject({
+        code: 'invalid_parameter',
+        outcome: 'none',
+        message: expect.stringContaining('atomic: true'),
+      });
+    expect(proxy.seen).toEqual([]);
   });
 
   it('raw writes use the idempotency key and sequence number of the caller', async () => {
@@ -119,7 +134,8 @@ describe('the raw client', () => {
     expect((await raw.put(name, 'k', '', { explain, w: 3 })).explanation?.operations).toMatchObject([
       { need: 3 },
     ]);
-    const error = await failureOf(raw.put(name, 'k', '', { explain, ifAbsent: true }));
+    const { context } = await raw.get(name, 'k');
+    const error = await failureOf(raw.put(name, 'k', '', { explain, context, ifMatch: '"other"' }));
     expect(error.explanation?.traceId).toBe(error.traceId);
   });
 

@@ -3,7 +3,7 @@ import { bodyBytes, isBytes } from './bytes.ts';
 import type { Speller } from './json-numbers.ts';
 import { encodeJson, Unstorable } from './json.ts';
 import { isRecord } from './option-types.ts';
-import { asCircletError, type CircletError, invalidParameter, withOutcome } from './errors.ts';
+import { type CircletError, invalidParameter, withOutcome } from './errors.ts';
 import type { Call, SendOptions } from './transport/call.ts';
 import type { Http } from './transport/http.ts';
 import { bucketPath, isListed, keyPath } from './names.ts';
@@ -49,7 +49,7 @@ import type {
 } from './types.ts';
 import { rawWatch } from './watch/raw-watch.ts';
 import type { RawWatchEvent, RawWatchOptions } from './watch/types.ts';
-import { needsContext, readOrUndefined, STRICT } from './writes/blind.ts';
+import { deleteFound, needsContext, STRICT } from './writes/blind.ts';
 import { identifyWrite } from './writes/writes.ts';
 
 /** The HTTP API as typed calls, with failover and retries. Values are bytes, and contexts are the caller's business. */
@@ -57,7 +57,7 @@ export interface RawClient {
   get(bucket: string, key: string, options?: RawGetOptions): Promise<ReadResult>;
   /** Without `context` or `replace`, the value is stored beside the existing ones. A string is stored as UTF-8. */
   put(bucket: string, key: string, value: Uint8Array | string, options?: RawPutOptions): Promise<WriteResult>;
-  /** Without `context`, it deletes the current values, and is never applied to a later one. */
+  /** Without `context`, it reads the key and deletes the values that it finds, so that a repeat spares later ones. */
   delete(bucket: string, key: string, options?: RawDeleteOptions): Promise<WriteResult>;
   /** Gives the key's value a new lifetime. Returns undefined if it has no value. */
   touch(bucket: string, key: string, options: RawTouchOptions): Promise<TouchResult | undefined>;
@@ -73,7 +73,7 @@ export interface RawClient {
    * Operations on one key run in order. Nothing is atomic.
    */
   batch(operations: readonly BatchOperation[], options?: CallOptions): Promise<(ReadResult | CircletError)[]>;
-  /** One page of a bucket's keys. Check `complete`. */
+  /** One page of a bucket's keys. Throws `incomplete_listing` if too few replicas reply; with `r: 1`, check `complete`. */
   keyPage(bucket: string, options?: KeyPageOptions): Promise<KeyPage>;
   /** The events of a watch. It connects when the loop begins, reconnects and resumes by itself, and ends on its signal. */
   watch(bucket: string, options?: RawWatchOptions): AsyncGenerator<RawWatchEvent, void, undefined>;
@@ -208,50 +208,26 @@ export function rawClient(http: Http, defaults: CallOptions): InnerRawClient {
   const get: RawClient['get'] = async (bucket, key, options = {}) =>
     readResult(await readKey(bucket, key, options));
 
-  /** Puts the value, or deletes the key if there is none. */
-  const replace = async (
-    bucket: string,
-    key: string,
-    value: Uint8Array | undefined,
-    options: RawPutOptions,
-  ): Promise<WriteResult> => {
-    const op = value === undefined ? 'delete' : 'put';
-    const path = beforeWrite(() => keyPath(bucket, key));
-    const send = async (more?: RawPutOptions) =>
-      writeResult(await write(op, path, value, { ...options, ...more }));
-    if (!http.mayResend || !needsContext(op, options)) return await send();
-    const found = readOrUndefined(
-      await get(bucket, key, { ...options, ...STRICT, explain: false }).catch(asCircletError),
-    );
-    if (found === undefined) return await send();
-    const { context, traceId, omitted, siblings } = found;
-    // The coordinator words the refusal of a condition, for a tag that cannot match.
-    if (options.ifMatch !== undefined && siblings.length === 0) return await send({ ifMatch: '"none"' });
-    const existed = op === 'delete' && { existed: siblings.length > 0 };
-    if (context === undefined) return { context, etag: undefined, traceId, ...existed };
-    const result = { ...(await send({ context })), ...existed };
-    if (omitted === 0) return result;
-    // The context covered only the siblings that fitted the response.
-    return await replace(bucket, key, value, options).catch((error: unknown) => {
-      throw withOutcome(error, 'unknown');
-    });
-  };
-
   return {
     get,
 
     // A HEAD would lose the problem in the body, which tells a missing key from a missing route.
     probe: async (bucket, key, options) => presenceOf(await readKey(bucket, key, options, '*')),
 
-    put: async (bucket, key, value, options = {}) =>
-      await replace(
-        bucket,
-        key,
-        beforeWrite(() => bodyBytes(value)),
-        options,
-      ),
+    async put(bucket, key, value, options = {}) {
+      const [body, path] = beforeWrite(() => [bodyBytes(value), keyPath(bucket, key)] as const);
+      beforeWrite(() => checkCondition(options));
+      return writeResult(await write('put', path, body, options));
+    },
 
-    delete: (bucket, key, options = {}) => replace(bucket, key, undefined, options),
+    async delete(bucket, key, options = {}) {
+      const path = beforeWrite(() => keyPath(bucket, key));
+      beforeWrite(() => checkCondition(options));
+      const send = async (context: string | undefined) =>
+        writeResult(await write('delete', path, undefined, { ...options, context }));
+      if (!needsContext(options)) return await send(options.context);
+      return await deleteFound(() => get(bucket, key, { ...options, ...STRICT, explain: false }), send);
+    },
 
     async touch(bucket, key, given) {
       const options = optionsFor(given);
@@ -372,6 +348,13 @@ function jsonBody(name: string, value: unknown, numbers?: Speller): Uint8Array {
   }
 }
 
+function checkCondition({ atomic, context, ifAbsent, ifMatch }: RawPutOptions): void {
+  if (atomic || !(ifAbsent || (ifMatch !== undefined && !context))) return;
+  throw invalidParameter(
+    `An ordinary key takes no ${ifAbsent ? 'ifAbsent' : 'ifMatch without a context'}, because two writers could both pass. Use an atomic key: pass atomic: true.`,
+  );
+}
+
 function ifMatchHeader({ ifMatch, ifRevision, atomic }: RawDeleteOptions): string | undefined {
   if (ifRevision === undefined) return ifMatch;
   if (!atomic) throw invalidParameter('Only atomic keys have revisions, so ifRevision needs atomic: true.');
@@ -383,6 +366,8 @@ function ttlHeader(
   op: keyof typeof METHODS,
   { ttlSeconds, keepTtl }: TtlOptions,
 ): string | number | undefined {
+  // The delete of an `update` has the options of that call.
+  if (op === 'delete') return undefined;
   if (!keepTtl) return ttlSeconds;
   if (ttlSeconds !== undefined) return `keep, ${ttlSeconds}`;
   // A patch keeps the expiry anyway.

@@ -48,7 +48,7 @@ export interface RawDeleteOptions extends CallOptions, KeySpaceOptions {
   readonly idempotencyKey?: string | undefined;
   /** The number of this write. With it, `idempotencyKey` identifies the writer instead of the write. */
   readonly sequence?: number | undefined;
-  /** An ETag or `*`. Unless the key is atomic, this is a check of what the coordinator reads, not compare-and-set. */
+  /** An ETag or `*`. For an ordinary key it needs `context`, and is a check that two writers can both pass. */
   readonly ifMatch?: string | undefined;
   /** For an atomic key, instead of `ifMatch`: the revision that the value must have. */
   readonly ifRevision?: bigint | undefined;
@@ -89,7 +89,7 @@ export interface RawTouchOptions extends CallOptions, KeySpaceOptions {
 export interface RawPutOptions extends RawDeleteOptions, TtlOptions {
   readonly contentType?: string | undefined;
   readonly meta?: Readonly<Record<string, string>> | undefined;
-  /** Writes only if the coordinator reads no live value. Unless the key is atomic, two concurrent writers can both pass. */
+  /** For an atomic key: writes only if it has no value. */
   readonly ifAbsent?: boolean | undefined;
   /** Replaces the values that the coordinator finds, so the put needs no `context`. Concurrent writes stay as siblings. */
   readonly replace?: boolean | undefined;
@@ -146,7 +146,7 @@ export interface WriteResult {
   readonly replayed?: true;
   /** Only for an atomic key. It grows with every change of the key. */
   readonly revision?: bigint;
-  /** Whether a delete found a value. It needs the right `read`, and is not reported for a delete with a context. */
+  /** Whether a delete found a value. It needs the right `read`, and is not reported if you gave a context. */
   readonly existed?: boolean;
   /** The bucket was `lww` for this put, so the put needed no context to replace the value. */
   readonly lastWriteWins?: true;

@@ -92,7 +92,11 @@ export async function run({
   };
   // Without the dead URL: in a worker or a browser, an attempt there would leave the outcome unknown.
   const { code, outcome, traceId } = await failureOf(
-    connect({ url }).raw.put(bucket, 'meta', 'v', { ifAbsent: true, traceparent }),
+    connect({ url }).raw.put(bucket, 'meta', 'v', {
+      context: written.context,
+      ifMatch: '"other"',
+      traceparent,
+    }),
   );
   seen['problem'] = { code, outcome, traceId };
 

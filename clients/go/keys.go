@@ -53,9 +53,13 @@ func (k *keys[T]) Has(ctx context.Context, key string) (bool, error) {
 	return err == nil && in.status != http.StatusNotFound, err
 }
 
-// Set creates the value, or replaces all present ones.
+// Set creates the value, or replaces all present ones. Only an atomic key takes a condition.
 func (k *keys[T]) Set(ctx context.Context, key string, value T, options ...Option) error {
-	r, _ := k.putRequest(key, value, nil, combined(putOptions, options...))
+	all := combined(putOptions, options...)
+	if all.kinds&conditionOption != 0 && k.kind != "atomic" {
+		return invalid("An ordinary key takes no condition, because two writers could both pass. Use NewAtomic.")
+	}
+	r, _ := k.putRequest(key, value, nil, all)
 	return k.replace(ctx, r)
 }
 

@@ -59,14 +59,13 @@ func WithIdempotencyKey(name string) Option {
 	return Option{kinds: identityOption, idempotencyKey: name}
 }
 
-// IfExists makes a write fail with [ErrPreconditionFailed] unless the key has a value.
-// Only an atomic key checks a condition atomically.
+// IfExists makes the write of an atomic key fail with [ErrPreconditionFailed] unless the key has a value.
 func IfExists() Option { return Option{kinds: conditionOption, ifMatch: "*"} }
 
 // IfAbsent is like IfExists, but the key must have no value.
 func IfAbsent() Option { return Option{kinds: conditionOption, ifNoneMatch: "*"} }
 
-// IfRevision is like IfExists, but the value of the atomic key must have this revision.
+// IfRevision is like IfExists, but the value must have this revision.
 func IfRevision(revision uint64) Option {
 	return Option{kinds: conditionOption, ifMatch: fmt.Sprint("revision=", revision)}
 }

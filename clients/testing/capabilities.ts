@@ -197,13 +197,11 @@ export const CAPABILITIES: typeof SCENARIOS = {
 
   async 'Write only if the key exists or is absent: a refusal changes nothing'({ call }) {
     await expectFailure(call('patch', { ...ONE, if: 'exists' }), REFUSED);
-    for (const atomic of KINDS) {
-      await expectFailure(call('set', { atomic, value: 1, if: 'exists' }), REFUSED);
-      await call('set', { atomic, value: 2, if: 'absent' });
-      await call('set', { atomic, value: 3, if: 'exists' });
-      await expectFailure(call('set', { atomic, value: 4, if: 'absent' }), REFUSED);
-      expect(await call('get', { atomic })).toBe(3);
-    }
+    await expectFailure(call('set', { ...ONE, if: 'exists' }), REFUSED);
+    await call('set', { atomic: true, value: 2, if: 'absent' });
+    await call('set', { atomic: true, value: 3, if: 'exists' });
+    await expectFailure(call('set', { atomic: true, value: 4, if: 'absent' }), REFUSED);
+    expect(await call('get', ATOMIC)).toBe(3);
   },
 
   async 'See revisions: writes, reads and listings agree'({ call, direct, bucket }) {
@@ -232,7 +230,6 @@ export const CAPABILITIES: typeof SCENARIOS = {
       expect(await call('remove', { atomic: true, if: stale })).toBe(false);
       expect(await call('remove', { atomic: true, if: await present() })).toBe(true);
     }
-    await expectFailure(call('set', { value: 1, if: '1' }), INVALID);
   },
 
   async 'Increment and patch: they create a missing key'({ call }) {

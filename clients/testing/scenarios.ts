@@ -376,6 +376,13 @@ export const SCENARIOS: Record<string, (stage: Stage) => Promise<void>> = {
     expect(retry?.headers['circlet-retry']).toBe(retry?.query.has('replace') ? 'true' : undefined);
   },
 
+  async 'an ordinary key refuses every condition, and points to atomic keys'({ call, proxy }) {
+    const refusal = { code: 'invalid_parameter', unknown: false, message: expect.stringMatching(/atomic/i) };
+    for (const condition of ['absent', 'exists', '"tag"', '1'])
+      await expectFailure(call('set', { value: 1, if: condition }), refusal);
+    expect(proxy.seen).toEqual([]);
+  },
+
   async 'an error says whether the outcome is unknown, and names no key or token'({ call, proxy }) {
     const given = { ...ONE, key: 'secret' };
     const message = expect.not.stringContaining('secret');

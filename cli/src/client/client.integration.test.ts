@@ -71,12 +71,16 @@ test.each([
 test.each([
   [{ idempotencyKey: 'i' }, 'stored'],
   [{}, expect.any(LostAnswerError)],
-  [{ idempotencyKey: 'i', ifAbsent: true }, expect.any(LostAnswerError)],
+  [{ idempotencyKey: 'i', ifMatch: '*' }, expect.any(LostAnswerError)],
 ])(
   'a put with %j whose response is lost fails over only if it is safe to repeat',
   async (options, result) => {
+    const { context } = await client.put(bucket, 'k', 'old');
     proxy.next(loseResponse);
-    const put = new CircletClient({ urls: [proxy.url, cluster.url] }).put(bucket, 'k', 'v', options);
+    const put = new CircletClient({ urls: [proxy.url, cluster.url] }).put(bucket, 'k', 'v', {
+      ...options,
+      context,
+    });
     expect(
       await put.then(
         () => 'stored',

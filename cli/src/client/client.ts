@@ -77,8 +77,7 @@ export interface PutOptions {
   readonly idempotencyKey?: string | undefined;
   /** The number of this write. With it, `idempotencyKey` identifies the writer instead of the write. */
   readonly sequence?: number | undefined;
-  /** Write only if the coordinator's read finds no live value. This is not compare-and-set. */
-  readonly ifAbsent?: boolean;
+  /** Needs `context`. This is not compare-and-set. */
   readonly ifMatch?: string | undefined;
   /** The value expires after this many seconds. 0 keeps it even if its bucket has a TTL. */
   readonly ttlSeconds?: number | undefined;
@@ -222,7 +221,7 @@ export class CircletClient {
 /** Does not send a conditional write to a second coordinator after it may have been applied. */
 class CautiousHttp extends Http {
   override send(call: Call, options: Raw.RequestOptions): Promise<Reply> {
-    const isConditional = (call.headers?.['if-match'] ?? call.headers?.['if-none-match']) !== undefined;
+    const isConditional = call.headers?.['if-match'] !== undefined;
     return super.send(isConditional ? { ...call, idempotent: false } : call, options);
   }
 }

@@ -1,4 +1,5 @@
 import type { WriteResult } from '@circlet/client/index.ts';
+import { deleteFound, STRICT } from '@circlet/client/writes/blind.ts';
 import type { Command } from 'commander';
 import { EXIT, type ExitCode } from '../output/exit-codes.ts';
 import { explaining, usageFailure } from '../output/failure.ts';
@@ -12,14 +13,14 @@ import {
   parseEtag,
   parseHeaderText,
 } from '../support/settings.ts';
-import { warnOnSignal } from '../support/signals.ts';
-import { say, sayError, stderrIsTerminal } from '../output/terminal.ts';
+import { say, stderrIsTerminal } from '../output/terminal.ts';
 import { type BulkDeleteOptions, deleteInBulk } from './bulk-delete.ts';
 import { checkedBucket, checkedName } from '../support/name-checks.ts';
 import { withRetry } from '../support/with-retry.ts';
 import {
   addIdempotencyOptions,
   repeatHintOf,
+  type Idempotency,
   type IdempotencyOptions,
   idempotencyOf,
 } from '../support/idempotency-options.ts';
@@ -39,7 +40,7 @@ export function addDelete(program: Command): void {
     .command('delete')
     .summary('delete a key, or many')
     .description(
-      'Delete a key: with --context exactly the values that the context covers, otherwise the values that the coordinator reads. ' +
+      'Delete a key: with --context exactly the values that the context covers, otherwise the values that a read finds. ' +
         'Concurrent writes survive. Deleting a missing key succeeds. Instead of a key, --prefix or --all deletes many: it counts ' +
         'them, asks for confirmation, and exits with 0 only if the listing was complete and every delete succeeded. It lists at quorum, and retries for 30s by default.',
     )
@@ -131,19 +132,30 @@ async function remove(bucket: string, key: string, options: Options): Promise<Ex
       '--idempotency-key needs --context: a delete that may be repeated has to name what it deletes. Read the key first.',
     );
   }
-  // A delete without a context removes whatever it finds on each attempt, so it cannot be idempotent.
-  const idempotency = idempotencyOf(
-    options.context === undefined ? { ...options, idempotencyKey: false } : options,
-  );
+  const idempotency = idempotencyOf(options);
   const client = clientFrom(options);
+  const { context, retryFor } = options;
+  const action = `delete ${name}`;
   const repeatHint =
-    options.context === undefined
+    context === undefined
       ? 'Running it again deletes whatever the key holds at that time.'
       : repeatHintOf(idempotency, 'delete');
-  warnOnSignal(() => sayError(`interrupted. The delete may have happened, or appear later. ${repeatHint}`));
-  const attempt = async () => await client.delete(bucket, key, { context: options.context, ...idempotency });
-  const deleted = await explaining(`delete ${name}`, withRetry(attempt, options.retryFor), repeatHint);
-  await report(bucket, key, deleted, idempotency.idempotencyKey, options);
+  const send = (covered: string | undefined, identity: Idempotency) =>
+    sendWrite(() => client.delete(bucket, key, { context: covered, ...identity }), {
+      action,
+      idempotencyKey: identity.idempotencyKey,
+      repeatHint,
+      retryFor,
+    });
+  // Each call of `client.delete` would read again, so a retry would delete what was written since the first attempt.
+  const readAndSend = () =>
+    deleteFound(
+      () => withRetry(() => client.get(bucket, key, STRICT), retryFor),
+      (found) => send(found, idempotencyOf(found === undefined ? { idempotencyKey: false } : options)),
+    );
+  if (context === undefined)
+    await report(bucket, key, await explaining(action, readAndSend(), repeatHint), undefined, options);
+  else await report(bucket, key, await send(context, idempotency), idempotency.idempotencyKey, options);
   // A context comes from an ordinary key, so the user meant that one.
   if (options.context === undefined) await mentionOtherKey(client, bucket, key, options, 'delete');
   return EXIT.ok;

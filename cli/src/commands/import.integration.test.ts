@@ -18,12 +18,13 @@ import {
   type Fault,
   loseResponse,
   respond,
+  type SeenRequest,
   silence,
 } from '@circlet/cluster/testing/fault-proxy.ts';
 import { proxyTo } from '@circlet/cluster/testing/fixtures.ts';
 import { VALUE_BYTES_MAX } from '@circlet/shared/protocol/limits.ts';
 import { temporaryFolder } from '@circlet/shared/testing/temporary-folder.ts';
-import { beforeEach, expect, test } from 'vitest';
+import { beforeEach, describe, expect, test } from 'vitest';
 import { type CliResult, runCli, startCli } from '../../testing/cli.ts';
 import {
   bucket,
@@ -343,6 +344,70 @@ test('import --if-absent counts keys with another value, and acknowledges its ow
   expect(await valueCount()).toBe(11);
 });
 
+describe.each([[['--if-absent']], [['--if-absent', '--batch', '4']]])('import %j', (args) => {
+  const isRead = ({ body }: SeenRequest): boolean => body.includes('"op":"get"');
+  const isWrite = ({ method, body }: SeenRequest): boolean => method === 'PUT' || body.includes('"op":"put"');
+
+  test('keeps the first record of a key, and fills a deleted key without a sibling', async () => {
+    await callCli(['put', bucket, 'b', 'old', '--url', proxy.url]);
+    await callCli(['delete', bucket, 'b', '--url', proxy.url]);
+    const lines = ['{"id":"a","n":1}', '{"id":"a","n":2}', '{"id":"b"}'];
+    const report = reportIn(await importFile(input('a.ndjson', lines), ...args, '-o', 'json'));
+    expect(report).toMatchObject({ stored: 2, alreadyThere: 1 });
+    expect([await texts('a'), await texts('b')]).toEqual([[lines[0]], [lines[2]]]);
+  });
+
+  test('writes nothing after a read that failed', async () => {
+    const ownersDown = problem('quorum_unavailable', { need: 2, got: 1, ownersDown: true });
+    proxy.fault = (request) => (isRead(request) ? ownersDown : undefined);
+    const result = await importFile(input('a.ndjson', people(3)), ...args, '--retry-for', '0s', '-o', 'json');
+    expect(result.code).not.toBe(0);
+    expect(reportIn(result)).toMatchObject({ stored: 0, alreadyThere: 0 });
+    expect(proxy.seen.filter(isWrite)).toEqual([]);
+  });
+
+  test('stores each record once when responses are lost', async () => {
+    const faults = [loseResponse, timedOut];
+    proxy.fault = (request) => (isWrite(request) ? faults.shift() : undefined);
+    const report = reportIn(await importFile(input('a.ndjson', people(3)), ...args, '-o', 'json'));
+    expect(report).toMatchObject({ stored: 3, alreadyThere: 0, failed: 0 });
+    expect(await valueCount()).toBe(3);
+  });
+
+  const withSiblings = (): string[] => {
+    const siblings = ['a', 'b'].map((text) => ({ contentType: 'text/plain', valueBase64: btoa(text) }));
+    return [
+      'import',
+      bucket,
+      input('a.ndjson', [JSON.stringify({ key: 'k', siblings })]),
+      '--url',
+      proxy.url,
+    ];
+  };
+
+  test('completes the siblings of a record that its first attempt stored in part', async () => {
+    const storesFirst: Fault = async () => {
+      const [first] = JSON.parse(String(proxy.seen.find(isWrite)?.body)).operations;
+      const [headers, body] = [
+        { 'content-type': 'application/json' },
+        JSON.stringify({ operations: [first] }),
+      ];
+      await fetch(`${cluster.url}/v1/batch`, { method: 'POST', headers, body });
+      return 'drop';
+    };
+    const faults = [storesFirst];
+    proxy.fault = (request) => (isWrite(request) ? faults.shift() : undefined);
+    expect((await callCli([...withSiblings(), ...args])).code).toBe(0);
+    expect(await texts('k')).toEqual(['a', 'b']);
+  });
+
+  test('brings back no sibling to a key that was resolved to another one', async () => {
+    await callCli(['put', bucket, 'k', 'a', '--content-type', 'text/plain', '--url', proxy.url]);
+    expect(reportIn(await callCli([...withSiblings(), ...args, '-o', 'json'])).alreadyThere).toBe(1);
+    expect(await texts('k')).toEqual(['a']);
+  });
+});
+
 test('import finishes its work, then fails in one line if stdout is on a full disk', async ({ skip }) => {
   skip(!existsSync('/dev/full'), 'only Linux has this device');
   const full = openSync('/dev/full', 'w');
@@ -502,11 +567,6 @@ test.each([
     ['b', 'f.csv', '--key', 'id', '--errors', './f.csv'],
     2,
     '--errors would overwrite the input. Name another file.',
-  ],
-  [
-    ['b', 'f.csv', '--key', 'id', '--batch', '9', '--if-absent'],
-    2,
-    '--batch and --if-absent exclude each other: a batch cannot carry conditions. Leave out one.',
   ],
   [['', 'f.csv', '--key', 'id'], 2, 'the bucket is empty. Give another.'],
   [['b', 'f.csv'], 2, "required option '--key <field>' not specified (see --help)"],

@@ -243,7 +243,7 @@ function importerFor(bucket: string, options: Options, errorsFile: ErrorsFile | 
     concurrency: options.concurrency ?? (isBatched ? BATCH_CONCURRENCY_DEFAULT : CONCURRENCY_DEFAULT),
     batch: options.batch ?? 1,
     restartTtls,
-    inOrder: mode === 'replace',
+    inOrder: mode !== 'add',
     retryForMs: options.retryFor,
     send: destinations.send,
     tally,
@@ -281,7 +281,7 @@ function unreadable(path: string, error: InputError): Failure {
 }
 
 function check(bucket: string, path: string, options: Options): void {
-  const { all, atomic, batch, ifAbsent, replace, errors, format = 'ndjson' } = options;
+  const { all, atomic, ifAbsent, replace, errors, format = 'ndjson' } = options;
   if (all !== true) checkedBucket(bucket);
   else if (format !== 'ndjson')
     throw usageFailure('--all reads an export, which is NDJSON. Leave out --format.');
@@ -289,11 +289,6 @@ function check(bucket: string, path: string, options: Options): void {
     throw usageFailure(`the name of a bucket with atomic keys has at most ${ATOMIC_BUCKET_BYTES_MAX} bytes.`);
   if (replace === true && ifAbsent === true)
     throw usageFailure('--replace and --if-absent exclude each other. Give one.');
-  if (batch !== undefined && ifAbsent === true) {
-    throw usageFailure(
-      '--batch and --if-absent exclude each other: a batch cannot carry conditions. Leave out one.',
-    );
-  }
   if (errors !== undefined && path !== '-' && isSameFile(errors, path)) {
     throw usageFailure('--errors would overwrite the input. Name another file.');
   }

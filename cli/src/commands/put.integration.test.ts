@@ -96,19 +96,13 @@ test('put sends the type, metadata and context, and -o json returns the next con
   const { context, etag } = document;
   expect((await put([bucket, 'k', 'two', '--context', context])).code).toBe(0);
   expect(await values('k')).toEqual([Buffer.from('two')]);
-  expect(await put([bucket, 'k', 'three', '--if-match', etag])).toEqual({
+  expect(await put([bucket, 'k', 'three', '--context', context, '--if-match', etag])).toEqual({
     code: 7,
     stdout: Buffer.alloc(0),
     stderr: expect.stringMatching(
       /^circlet: cannot write b\d+\/k: precondition_failed \(412\): .* \[trace \w{32}\]\n$/,
     ),
   });
-});
-
-test('put --if-absent writes only the first value', async () => {
-  expect((await put([bucket, 'k', 'one', '--if-absent'])).code).toBe(0);
-  expect((await put([bucket, 'k', 'two', '--if-absent'])).code).toBe(7);
-  expect(await values('k')).toEqual([Buffer.from('one')]);
 });
 
 test('put reports after a 429 that nothing was written, and with --retry-for stores the value once', async () => {
@@ -194,18 +188,18 @@ test.each([
 );
 
 test('put still reports an unknown outcome when a later attempt fails its condition', async () => {
-  await put([bucket, 'k', 'existing']);
+  await put([bucket, 'k', 'existing', '--atomic']);
   proxy.next(drop);
-  const result = await put([bucket, 'k', 'v', '--if-absent', '--retry-for', '30s']);
+  const result = await put([bucket, 'k', 'v', '--atomic', '--if-absent', '--retry-for', '30s']);
   expect(result.code).toBe(5);
   expect(result.stderr).toContain('The write may have happened, or appear later. Read the key to find out.');
 });
 
 test('a retried put --if-absent does not fail on its own first attempt', async () => {
   proxy.next(loseResponse);
-  const result = await put([bucket, 'k', 'v', '--if-absent', '--retry-for', '30s']);
+  const result = await put([bucket, 'k', 'v', '--atomic', '--if-absent', '--retry-for', '30s']);
   expect(result.code).toBe(0);
-  expect(await valueCount()).toBe(1);
+  expect(proxy.sent('PUT')).toHaveLength(2);
 });
 
 test('the same idempotency key with another value is refused', async () => {
@@ -245,7 +239,11 @@ test.each([
   ],
   [
     ['b', 'k', 'v', '--if-match', '*'],
-    "--if-match '*' needs --context: a write that may be repeated has to name what it replaces. Read the key first.",
+    '--if-match without --context needs --atomic, because two writers of an ordinary key could both pass.',
+  ],
+  [
+    ['b', 'k', 'v', '--if-absent'],
+    '--if-absent needs --atomic, because two writers of an ordinary key could both pass.',
   ],
   [
     ['b', 'k', 'v', '--replace', '--context', 'c'],
@@ -382,8 +380,9 @@ test('a delete with a context sends and prints a generated or given idempotency 
   expect(lost.stderr).toContain('Run it again with --idempotency-key again: ');
 });
 
-test('a delete without a context sends no idempotency key, and refuses one', async () => {
-  await callCli(['delete', '--url', proxy.url, bucket, 'k']);
+test('a delete without a context refuses an idempotency key, and can do without its own', async () => {
+  await put([bucket, 'k', 'v']);
+  await callCli(['delete', '--url', proxy.url, bucket, 'k', '--no-idempotency-key']);
   const deletes = proxy.seen.filter(({ method }) => method === 'DELETE');
   expect(deletes.map((each) => each.headers['idempotency-key'])).toEqual([undefined]);
   const refused = await callCli(['delete', '--url', proxy.url, bucket, 'k', '--idempotency-key', 'mine']);

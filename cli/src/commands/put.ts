@@ -75,10 +75,10 @@ export function addPut(program: Command): void {
       'replace the values that this context covers (from get or put with -o json)',
       parseHeaderText,
     )
-    .option('--if-absent', 'only if a read finds no live value (without --atomic a check, not a lock)')
+    .option('--if-absent', 'with --atomic: only if the key has no value')
     .option(
       '--if-match <etag>',
-      'only if a read finds this ETag (without --atomic a check, not a lock); with --atomic also revision=N',
+      'with --atomic: only if the key has this ETag or revision=N; with --context: a check of the ETag',
       parseEtag,
     );
   addAtomicOption(command);
@@ -131,17 +131,14 @@ function checkOptions(options: Options): void {
   if (options.ifAbsent === true && options.ifMatch !== undefined) {
     throw usageFailure('--if-absent and --if-match exclude each other. Give one.');
   }
-  const { idempotencyKey } = idempotencyOf(options);
-  if (
-    options.ifMatch?.trim() === '*' &&
-    options.atomic !== true &&
-    options.context === undefined &&
-    idempotencyKey !== undefined
-  ) {
-    throw usageFailure(
-      "--if-match '*' needs --context: a write that may be repeated has to name what it replaces. Read the key first.",
-    );
-  }
+  if (options.atomic !== true && options.ifAbsent === true) throw needsAtomic('--if-absent');
+  if (options.atomic !== true && options.ifMatch !== undefined && options.context === undefined)
+    throw needsAtomic('--if-match without --context');
+  idempotencyOf(options);
+}
+
+function needsAtomic(condition: string): Failure {
+  return usageFailure(`${condition} needs --atomic, because two writers of an ordinary key could both pass.`);
 }
 
 function conflictWithReplace({ context, ifAbsent, ifMatch, idempotencyKey }: Options): string | undefined {

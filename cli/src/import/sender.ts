@@ -62,6 +62,8 @@ export class Sender {
   readonly #options: SenderOptions;
   readonly #reads: BatchReader;
   readonly #writes: BatchWriter;
+  /** With `--if-absent`: the context of each record whose writes have begun and not yet succeeded, by its number. */
+  readonly #begun = new Map<number, string | undefined>();
   /** False once the cluster has refused a read because the token lacks the right. */
   #mayRead = true;
 
@@ -77,6 +79,7 @@ export class Sender {
     const jobs: Job[] = items.map(({ record, idempotencyKeys }) => ({ record, idempotencyKeys }));
     const { mode, target } = this.#options;
     if (mode === 'replace') await forEachOpenJob(jobs, (job) => this.#readToReplace(job));
+    if (mode === 'ifAbsent') await forEachOpenJob(jobs, (job) => this.#readToCreate(job));
     await this.#putValues(jobs);
     if (jobs.some(isOpen)) {
       const bucket = await target.properties();
@@ -90,6 +93,8 @@ export class Sender {
       );
       await forEachOpenJob(inDoubt, (job) => this.#readBack(job, bucket, startedMs));
     }
+    for (const { record, result } of jobs)
+      if (!(result instanceof CircletError)) this.#begun.delete(record.number);
     return jobs.map(({ result }) => result ?? 'stored');
   };
 
@@ -138,43 +143,35 @@ export class Sender {
     );
   }
 
+  /** Leaves the job open only if its key has no value, or only what an earlier attempt at this record has stored. */
+  async #readToCreate(job: Job): Promise<void> {
+    const { record } = job;
+    const { siblings, context } = await this.#reads.get(record.key);
+    const puts = putsOf(record);
+    const isOwn = siblings.every((each) => each.deleted || puts.some((put) => holdsAll([each], [put])));
+    // The cluster recognises a repeat only if it has the context of the first attempt.
+    if (isOwn && this.#begun.has(record.number)) job.context = this.#begun.get(record.number);
+    else if (siblings.length > 0) job.result = isOwn && holdsAll(siblings, puts) ? 'unchanged' : 'present';
+    else {
+      job.context = context;
+      this.#begun.set(record.number, context);
+    }
+  }
+
   async #putValues(jobs: readonly Job[]): Promise<void> {
     const { mode, isBatched } = this.#options;
     const writes = jobs.filter(isOpen).flatMap(writesOf);
-    if (isBatched) {
-      await this.#put(writes);
-      return;
-    }
-    for (const [i, write] of writes.entries()) {
-      // The condition does not fail on the record's own earlier attempt: the cluster knows that by its idempotency key.
-      if (isOpen(write.job))
-        await this.#put([mode === 'ifAbsent' && i === 0 ? { ...write, ifAbsent: true } : write]);
-    }
-    for (const job of jobs) if (job.result === 'present' && hasExpiry(job.record)) await this.#resume(job);
-  }
-
-  /** With a TTL that has shrunk, the condition does fail on an earlier attempt. This stores what that one left undone. */
-  async #resume(job: Job): Promise<void> {
-    const { record } = job;
-    const { siblings = [] } = (await this.#readIfAllowed(job)) ?? {};
-    const puts = putsOf(record);
-    const held = siblings.filter(({ deleted }) => !deleted).length;
-    if (held === 0 || held > puts.length || !holdsAll(siblings, puts.slice(0, held))) return;
-    if (siblings.length >= puts.length + (record.exported?.deletes ?? 0)) {
-      if (held === puts.length) job.result = 'unchanged';
-      return;
-    }
-    delete job.result;
-    for (const write of writesOf(job).slice(held)) if (isOpen(job)) await this.#put([write]);
+    // A later run skips a key that has a value, so an interruption must not part the siblings of a record.
+    if (isBatched || mode === 'ifAbsent') await this.#put(writes);
+    else for (const write of writes) if (isOpen(write.job)) await this.#put([write]);
   }
 
   async #put(writes: readonly JobWrite[]): Promise<void> {
     const results = await this.#sendWrites(writes);
-    for (const [i, { job, ifAbsent }] of writes.entries()) {
+    for (const [i, { job }] of writes.entries()) {
       const result = results[i];
       if (isSpent(result)) job.isRepeat = true;
-      else if (result instanceof CircletError)
-        job.result ??= ifAbsent === true && result.code === 'precondition_failed' ? 'present' : result;
+      else if (result instanceof CircletError) job.result ??= result;
     }
   }
 

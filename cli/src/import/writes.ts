@@ -10,8 +10,6 @@ export interface Write {
   readonly put: Put;
   readonly idempotencyKey: string;
   readonly context?: string | undefined;
-  /** Only for a write that is sent alone. */
-  readonly ifAbsent?: boolean;
 }
 
 export type Written = Pick<WriteResult, 'context' | 'superseded'> | CircletError;
@@ -30,9 +28,9 @@ export class BatchWriter {
     this.#quorum = quorum;
   }
 
-  async one({ key, put, idempotencyKey, context, ifAbsent }: Write): Promise<Written> {
+  async one({ key, put, idempotencyKey, context }: Write): Promise<Written> {
     const { value, contentType, meta, ttlSeconds } = put;
-    const options = { contentType, meta, ttlSeconds, idempotencyKey, context, ifAbsent };
+    const options = { contentType, meta, ttlSeconds, idempotencyKey, context };
     return await orError(this.#client.put(this.#bucket, key, value, options));
   }
 

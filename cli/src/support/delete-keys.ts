@@ -1,3 +1,4 @@
+import { randomUUID } from 'node:crypto';
 import type { BatchResult } from '@circlet/client/batch.ts';
 import { asCircletError } from '@circlet/client/errors.ts';
 import { type BatchOperation, CircletError, type KeyPage, type RawClient } from '@circlet/client/index.ts';
@@ -41,7 +42,7 @@ export async function deleteKeys(
     for (const { key, context } of pending) {
       // Without a context, the coordinator would delete whatever it finds.
       if (context === undefined) errors.set(key, NO_CONTEXT);
-      else deletes.push({ op: 'delete', bucket, key, context });
+      else deletes.push({ op: 'delete', bucket, key, context, idempotencyKey: randomUUID() });
     }
     for (const [key, result] of await batchWithRetry(client, deletes, retry))
       if (result instanceof CircletError) errors.set(key, result);

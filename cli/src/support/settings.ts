@@ -119,6 +119,8 @@ export function clientFrom(options: GlobalOptions & QuorumOptions): RawClient {
     url,
     ...credentialsFrom(options),
     retry: false,
+    // Each command chooses the idempotency keys of its writes.
+    numberWrites: false,
     maxConnections,
   }).raw;
 }

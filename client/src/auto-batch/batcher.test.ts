@@ -191,7 +191,10 @@ describe('what shares a batch', () => {
     ['a very short timeout', ({ raw }, key) => raw.get('b', key, { timeoutMs: 10 })],
     ['a quorum for an atomic key', ({ raw }, key) => raw.get('b', key, { atomic: true, r: 1 })],
     ['a large value', ({ raw }, key) => raw.put('b', key, new Uint8Array(8_193))],
-    ['a condition on an ordinary key', ({ raw }, key) => raw.put('b', key, '', { ifAbsent: true })],
+    [
+      'a condition on an ordinary key',
+      ({ raw }, key) => raw.put('b', key, '', { context: 'c', ifMatch: '*' }),
+    ],
     [
       'a revision as the condition',
       ({ raw }, key) => raw.put('b', key, '', { atomic: true, ifRevision: 1n }),

@@ -1,6 +1,6 @@
 import type { Http } from '../transport/http.ts';
 import type { RawDeleteOptions } from '../types.ts';
-import { replacesAnything } from './blind.ts';
+import { deletesAnything } from './blind.ts';
 import { processWriters } from './writers.ts';
 
 export interface WriteIdentity {
@@ -16,17 +16,15 @@ export function identifyWrite(
   op: 'put' | 'patch' | 'delete',
   keyPath: string,
   options: RawDeleteOptions,
-  http: Pick<Http, 'numbersWrites'>,
+  http: Pick<Http, 'numbersWrites' | 'numbersDeletes'>,
 ): WriteIdentity {
-  const { context, ifMatch, idempotencyKey, sequence } = options;
+  const { idempotencyKey, sequence } = options;
   if (
-    http.numbersWrites &&
-    !replacesAnything(op, options) &&
+    (op === 'delete' ? http.numbersDeletes : http.numbersWrites) &&
+    !deletesAnything(op, options) &&
     idempotencyKey === undefined &&
     sequence === undefined
   )
     return { ...processWriters.lease(keyPath), idempotent: true };
-  const deletesKnownValues = op === 'delete' && context !== undefined && ifMatch === undefined;
-  const idempotent = idempotencyKey !== undefined || deletesKnownValues;
-  return { idempotencyKey, sequence, idempotent, release: () => undefined };
+  return { idempotencyKey, sequence, idempotent: idempotencyKey !== undefined, release: () => undefined };
 }

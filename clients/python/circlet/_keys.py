@@ -21,7 +21,6 @@ from ._http import Http, Request, backoff, escape, has_time
 from ._process import process
 from ._values import (
     Entry,
-    Revision,
     State,
     V,
     Values,
@@ -192,7 +191,7 @@ class _Keys(ABC, Generic[V]):
         idempotency_key: str | None = None,
         deadline: float | None = None,
     ) -> None:
-        """Creates the value, or replaces all present ones. Only atomic keys check `if_match` atomically."""
+        """Creates the value, or replaces all present ones. Only atomic keys take `if_match`."""
         request = self._put(key, value, headers_of(ttl) | labels_of(content_type, meta))
         await self._replace(self._only_if(if_match, request), self._http.end(deadline), idempotency_key)
 
@@ -241,8 +240,6 @@ class _Keys(ABC, Generic[V]):
         self, key: str, ttl: Seconds, *, if_match: Condition | None = None, deadline: float | None = None
     ) -> bool:
         """Sets the lifetime, or removes the expiry with 0. Returns whether the key has a value."""
-        if if_match is not None and self._kind != "atomic":
-            raise CircletError("invalid_parameter", "Only the touch of an atomic key takes a condition.")
         request = self._only_if(if_match, self._request("POST", key, headers_of(ttl)))
         request.path = f"/v1/touch/{self._kind}/{self._name}/{escape(key)}"
         return (await self._send(request, self._http.end(deadline))).status_code != 404
@@ -393,8 +390,11 @@ class _Keys(ABC, Generic[V]):
         return Request(method, self._path(key), dict(self._quorum), headers or {}, body)
 
     def _only_if(self, condition: Condition | None, request: Request) -> Request:
-        if isinstance(condition, Revision) and self._kind != "atomic":
-            raise CircletError("invalid_parameter", "Only atomic keys have revisions.")
+        if condition is not None and self._kind != "atomic":
+            raise CircletError(
+                "invalid_parameter",
+                "An ordinary key takes no if_match, because two writers could both pass. Use atomic().",
+            )
         match condition_of(condition):
             case {"ifNoneMatch": "*"}:
                 request.headers["If-None-Match"] = "*"

@@ -132,27 +132,39 @@ export async function putKey(
   const { value, ttlSeconds, keepsExpiry, ...fields } = version;
   // A touch since the read leaves the tag alone, and must survive. Siblings each have an expiry of their own.
   const expiry = keepsExpiry && read.siblings.length === 1 ? { keepTtl: true } : { ttlSeconds };
-  return await raw.put(name.bucket, name.key, value, { ...fields, ...expiry, ...basedOn(read, name) });
+  const basis = await basedOn(raw, name, read);
+  return await raw.put(name.bucket, name.key, value, { ...fields, ...expiry, ...basis });
 }
 
 /** Fails with `precondition_failed` if the key has a value. */
 export async function createKey(raw: RawClient, name: KeyName, version: Version): Promise<WriteResult> {
   const { value, keepsExpiry: _, ...fields } = version;
-  // A conditional put without a context replaces what its check read, such as the tombstone of a deleted key.
-  return await raw.put(name.bucket, name.key, value, { ...fields, atomic: name.atomic, ifAbsent: true });
+  return await raw.put(name.bucket, name.key, value, { ...fields, ...(await whileAbsent(raw, name)) });
 }
 
 export async function deleteKey(raw: RawClient, name: KeyName, read: ReadResult): Promise<WriteResult> {
-  return await raw.delete(name.bucket, name.key, basedOn(read, name));
+  return await raw.delete(name.bucket, name.key, await basedOn(raw, name, read));
 }
 
 /**
  * The context keeps an unseen write as a sibling, but not in an `lww` bucket, so the tag goes with it. A read
  * that omitted siblings has no tag.
  */
-function basedOn({ context, etag, siblings }: ReadResult, { atomic }: KeySpace): RawPutOptions {
-  const condition = siblings.length === 0 ? { ifAbsent: true } : { ifMatch: etag };
-  return atomic ? { atomic, ...condition } : { context, ...condition };
+async function basedOn(
+  raw: RawClient,
+  name: KeyName,
+  { context, etag, siblings }: ReadResult,
+): Promise<RawPutOptions> {
+  if (siblings.length === 0) return await whileAbsent(raw, name);
+  return name.atomic ? { atomic: true, ifMatch: etag } : { context, ifMatch: etag };
+}
+
+/** An ordinary key takes no such condition, so this reads it. The context covers the tombstone of a deleted key. */
+async function whileAbsent(raw: RawClient, { bucket, key, atomic }: KeyName): Promise<RawPutOptions> {
+  if (atomic) return { atomic, ifAbsent: true };
+  const { siblings, context } = await raw.get(bucket, key);
+  if (siblings.length === 0) return { context };
+  throw new CircletError('The key already has a value.', { code: 'precondition_failed', outcome: 'none' });
 }
 
 export const isConflict = (error: unknown): boolean =>
