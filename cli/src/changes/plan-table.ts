@@ -50,7 +50,7 @@ export function planText(plan: ChangePlan): string {
     replicasText(plan),
     movesText(plan),
     plan.disk === undefined ? '' : `\n${formatTable(DISK_COLUMNS, plan.disk)}`,
-    ...plan.givenUp.map(lossText),
+    ...plan.givenUp.filter(({ keys }) => keys !== 0).map(lossText),
     ...plan.waitsFor.map(waitText),
     ...warnings,
   ].join('');

@@ -43,6 +43,14 @@ const PLAN: ChangePlan = {
 };
 
 describe('cluster plan', () => {
+  test('plan gives the reason for --lose-data if the dead members have no hints', async () => {
+    const givenUp = ['a', 'b'].map((node) => ({ node, keys: 0, bytes: 0 }));
+    proxy.next(fakeResponse(200, { ...PLAN, givenUp, warnings: ['a and b may have the only copies.'] }));
+    const output = (await run('plan', 'remove', 'a', 'b')).stdout.toString();
+    expect(output).toMatch(/may have the only copies.*remove a b --lose-data\n/s);
+    expect(output).not.toContain('hint');
+  });
+
   test('plan shows the hints that are lost with a dead member, and adds --lose-data', async () => {
     proxy.next(fakeResponse(200, { ...PLAN, givenUp: [{ node: 'storage-0', keys: 12, bytes: 3 * MIB }] }));
     const output = (await run('plan', 'replace', 'storage-0', 'n4')).stdout.toString();

@@ -62,7 +62,7 @@ function addCommit(cluster: Command): void {
         'topology has changed since the plan. Running it again is safe.',
     )
     .argument('<digest>', 'the digest that plan printed')
-    .option('--lose-data', 'accept losing the hints on a dead member, which the plan lists');
+    .option('--lose-data', 'go ahead although the dead members may have the only copies of some writes');
   addChange(command);
   command.action(async (digest: string, verb: Verb, words: string[]) => {
     const options = command.optsWithGlobals<Options>();

@@ -90,7 +90,7 @@ export class AdminClient {
     return await this.#call('POST', '/v1/changes', PLAN, change);
   }
 
-  /** Commits a planned change. `losesData` accepts the loss of the hints that the plan lists in `givenUp`. */
+  /** Commits a planned change. `losesData` accepts the loss of writes that only the plan's `givenUp` have. */
   async commit(change: ChangeRequest, digest: string, losesData = false): Promise<CommitResult> {
     const body = losesData ? { ...change, loseData: true } : change;
     const path = `/v1/changes/${encodeURIComponent(digest)}`;

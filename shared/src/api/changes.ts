@@ -18,7 +18,7 @@ export const changeSchema = z.discriminatedUnion('verb', [
   z.strictObject({
     verb: z.literal('replace'),
     names: names.length(2),
-    /** Accepts the loss of the hints that the plan lists in `givenUp`. */
+    /** Accepts the loss of writes that only the members in the plan's `givenUp` have. */
     loseData: z.literal(true).optional(),
   }),
   z.strictObject({ verb: z.literal('remove'), names, loseData: z.literal(true).optional() }),
@@ -57,8 +57,8 @@ export const planSchema = z.object({
   epoch: z.int(),
   transfers: z.array(transferSchema),
   /**
-   * Hints on dead members that the change would lose. Each may be the only copy of a write. Counts are null
-   * if unknown.
+   * The dead members that may have the only copy of a write, with their hints. Counts are null if unknown. If a
+   * member has no hints, a warning gives the reason.
    */
   givenUp: z.array(z.object({ node: z.string(), keys: z.int().nullable(), bytes: z.int().nullable() })),
   /** Members that are not alive. The change cannot finish without them. */

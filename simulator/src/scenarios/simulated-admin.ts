@@ -30,10 +30,10 @@ export class SimulatedAdmin {
   }
 
   /** Plans the change and commits it, as `circlet cluster` does. Throws if it is neither chosen nor refused. */
-  async commit(change: ChangeRequest): Promise<string | undefined> {
+  async commit(change: ChangeRequest, { acceptsLoss = true } = {}): Promise<string | undefined> {
     const plan = await this.plan(change);
     if (typeof plan === 'string') return plan;
-    const body = plan.givenUp.length > 0 ? { ...change, loseData: true } : change;
+    const body = acceptsLoss && plan.givenUp.length > 0 ? { ...change, loseData: true } : change;
     for (let i = 0; i < COMMITS_MAX; i++) {
       const result = await this.post<{ status: string }>(`/v1/changes/${plan.digest}`, body);
       if (typeof result === 'string') return result;
@@ -41,6 +41,10 @@ export class SimulatedAdmin {
       this.world.run(200);
     }
     throw new Error(`${JSON.stringify(change)} was planned, but is not chosen`);
+  }
+
+  async commitWithoutConsent(change: ChangeRequest): Promise<string | undefined> {
+    return await this.commit(change, { acceptsLoss: false });
   }
 
   async status(): Promise<ChangeStatus> {

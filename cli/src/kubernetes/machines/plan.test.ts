@@ -16,7 +16,6 @@ interface Cluster {
   /** The label that ties a volume to its place. Each machine has a zone of its own. */
   readonly tie?: string;
   readonly shrink?: Shrink;
-  readonly lacksQuorums?: boolean;
 }
 
 const object = (kind: string, name: string, metadata: object, spec = {}, status = {}) => ({
@@ -47,7 +46,7 @@ function objectsOf(i: number, { dead = [1], machines, isTainted, tie = 'kubernet
 }
 
 function planOf(cluster: Cluster, request: Partial<Request> = {}) {
-  const { size = 3, replicas = size, dead = [1], lacksQuorums = false } = cluster;
+  const { size = 3, replicas = size, dead = [1] } = cluster;
   const ordinals = Array.from({ length: size }, (_, i) => i);
   const annotations = { [SHRINK]: JSON.stringify(cluster.shrink) };
   const set = object('StatefulSet', 'storage', { annotations }, { replicas });
@@ -60,7 +59,7 @@ function planOf(cluster: Cluster, request: Partial<Request> = {}) {
       status: dead.includes(i) ? 'down' : 'alive',
       ...cluster.members?.[i],
     }));
-  return planFor({ ...workload, members, replicas: 3, lacksQuorums }, { pods: ['storage-1'], ...request });
+  return planFor({ ...workload, members, replicas: 3 }, { pods: ['storage-1'], ...request });
 }
 
 /** Returns the reason against a plan, or its steps with what each acts on. */
@@ -136,8 +135,7 @@ it.each<[RegExp, Cluster]>([
 
 it.each<[string, Cluster, Partial<Request>, Partial<Request>]>([
   ['without --shrink', {}, { shrink: true }, {}],
-  ['name them as well', { size: 6, dead: [1, 4] }, {}, { pods: ['storage-1', 'storage-4'] }],
-  ['give --lose-data', { lacksQuorums: true }, {}, { loseData: true }],
+  ['name them as well', { size: 6, dead: [1, 4] }, {}, { pods: ['storage-1', 'storage-4'], loseData: true }],
   [
     'give --shrink',
     { size: 4, replicas: 3, dead: [3] },
@@ -147,6 +145,24 @@ it.each<[string, Cluster, Partial<Request>, Partial<Request>]>([
 ])('the advice "%s" leads to a plan', (advice, cluster, refused, advised) => {
   expect(plan(cluster, refused)).toContain(advice);
   expect(plan(cluster, advised)).toContain('discard');
+});
+
+const BOTH = { pods: ['storage-1', 'storage-4'] };
+
+it.each<[string, Cluster, Partial<Request>]>([
+  ['storage-1 and storage-4', { size: 6, dead: [1, 4] }, BOTH],
+  ['storage-1 and storage-4', { size: 6, dead: [1, 4] }, { ...BOTH, shrink: true }],
+  ['storage-1 and the lost disk of storage-4', { size: 6, members: { 4: { state: 'refilling' } } }, {}],
+  [
+    'storage-1 and the lost disk of storage-4',
+    { size: 6, dead: [1, 4], members: { 4: { removed: true } } },
+    BOTH,
+  ],
+])('giving up %s needs --lose-data (%#)', (disks, cluster, request) => {
+  expect(plan(cluster, request)).toMatch(
+    new RegExp(`^refused.*${disks} may have the only copies .* or give --lose-data$`),
+  );
+  expect(plan(cluster, { ...request, loseData: true })).toContain('discard');
 });
 
 const REPAIRED = { dead: [], members: { 1: { status: 'down' } } } as const;

@@ -1,5 +1,6 @@
 import { isDeepStrictEqual } from 'node:util';
 import type { NodeInfo } from '@circlet/client/index.ts';
+import { lastCopiesWarning } from '@circlet/shared/api/last-copies.ts';
 import {
   type Claim,
   type Machine,
@@ -17,8 +18,6 @@ export interface Situation extends Omit<Workload, 'coordinators'> {
   readonly members: readonly Member[];
   /** N. */
   readonly replicas: number;
-  /** Some keys have no majority of owners that are up. */
-  readonly lacksQuorums: boolean;
 }
 
 export interface Request {
@@ -252,7 +251,7 @@ function obstacleTo(situation: Situation, target: Target, request: Request): Pla
 
 /** Returns why the cluster cannot do without the dead members' disks. */
 function dangerOf(situation: Situation, dead: readonly Target[], request: Request): string | undefined {
-  const { members, replicas, lacksQuorums } = situation;
+  const { members, replicas } = situation;
   const survivors = survivorsOf(situation, dead);
   const down = survivors.filter(({ status }) => status === 'down');
   const up = survivors.length - down.length;
@@ -263,7 +262,13 @@ function dangerOf(situation: Situation, dead: readonly Target[], request: Reques
     return `other members are down too: ${listOf(down)}. Bring them back, or name them as well if their machines are dead`;
   if (request.shrink === true && survivors.length < replicas)
     return `${replicas} copies need ${replicas} machines, and --shrink would leave ${survivors.length}. Run this without --shrink, and add a machine when you can`;
-  return losesMembers && lacksQuorums && request.loseData !== true
-    ? `some keys have no majority of owners without ${listOf(dead)}, so acknowledged writes may be lost. Bring a machine back, or give --lose-data`
-    : undefined;
+  const losesDisk = (target: Target) => request.shrink === true || discardSteps(target, undefined).length > 0;
+  const warning = lastCopiesWarning({
+    replicas,
+    givenUp: namesOf(dead.filter(isUnremoved).filter(losesDisk)),
+    unrestored: namesOf(members.filter(({ state, removed }) => state === 'refilling' || removed === true)),
+  });
+  return warning === undefined || request.loseData === true
+    ? undefined
+    : `${warning}. Bring a machine back, or give --lose-data`;
 }

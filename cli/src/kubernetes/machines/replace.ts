@@ -174,12 +174,11 @@ class Replacement {
     const workload = readWorkload(this.store.namespace);
     try {
       const { client, admin } = await this.tunnel.open(workload.namespace, workload.coordinators);
-      const [{ replicas, unavailable }, members] = await Promise.all([client.cluster(), client.nodes()]);
+      const [{ replicas }, members] = await Promise.all([client.cluster(), client.nodes()]);
       // A coordinator that has lost NATS takes every member for down.
       if (members.every(({ status }) => status !== 'alive'))
         throw new Failure('the coordinator reaches no member.', EXIT.unavailable);
-      const lacksQuorums = (unavailable?.atomic ?? 0) > 0;
-      return { situation: { ...workload, members, replicas, lacksQuorums }, admin };
+      return { situation: { ...workload, members, replicas }, admin };
     } catch (error) {
       this.tunnel.close();
       if (error instanceof Failure) return error.message;
@@ -205,7 +204,7 @@ class Replacement {
 
 const identityOf = (step: Step): string => (step.kind === 'discard' ? step.claim.uid : step.text);
 
-/** The confirmed plan has named the hints that are lost. */
+/** The confirmed plan has named the hints that are lost, and `planFor` has demanded `--lose-data` for more than that. */
 async function remove(admin: AdminClient, names: string[]): Promise<void> {
   const change = { verb: 'remove', names } as const;
   const { digest } = await admin.plan(change);

@@ -3,6 +3,7 @@ import { unevenZones, zoneWithHalf } from '@circlet/shared/api/zones.ts';
 import { changeSchema, type ChangePlan, type ChangeProgress } from '@circlet/shared/api/changes.ts';
 import { assert, unreachable } from '@circlet/shared/assert.ts';
 import { latin1 } from '@circlet/shared/codec/bytes.ts';
+import { lastCopiesWarning } from '@circlet/shared/api/last-copies.ts';
 import {
   isRemoved,
   lacksData,
@@ -34,6 +35,14 @@ import {
 export const CHANGE_BYTES_MAX = 64 * 1024;
 const DIGEST_PREFIX = '/v1/changes/';
 const CANCEL: TopologyChange = { verb: 'cancel', names: [], weight: 0 };
+const WAY_FORWARD = 'Bring a dead node back first, or commit with "loseData": true (--lose-data).';
+
+interface Loss {
+  /** A commit needs the operator's consent unless this is empty. */
+  readonly givenUp: ChangePlan['givenUp'];
+  /** Defined if the lost disks could hold every copy of a write, even without hints. */
+  readonly warning: string | undefined;
+}
 
 /**
  * Handles `/v1/changes`: changes of the members, their weights, and N. An operator first plans a change, then
@@ -70,8 +79,8 @@ export class ChangeHandler {
       if (planned.kind === 'noResponse') return this.respond(planned, digest);
       // No document means that the change can no longer be planned, for example because it was already
       // committed.
-      const lost = planned.document === undefined ? [] : this.givenUp(planned.document);
-      if (lost.length > 0) return { problem: hintLossProblem(lost), headers: {} };
+      const loss = planned.document && this.lossOf(planned.document);
+      if (loss !== undefined && loss.givenUp.length > 0) return { problem: lossProblem(loss), headers: {} };
     }
     const checked = await this.check(change);
     if ('refusal' in checked) return this.refuse(checked.refusal);
@@ -137,20 +146,33 @@ export class ChangeHandler {
     this.port.cluster.node(name).lastReport?.bytes;
 
   /**
-   * Returns the hints that a change would lose. A live member delivers its hints before it leaves, but a dead
+   * Returns what a change could lose. A live member hands over its rows and hints before it leaves, but a dead
    * one is removed in the first epoch.
    */
-  private givenUp({ members }: Topology): ChangePlan['givenUp'] {
+  private lossOf({ members }: Topology): Loss {
     const { cluster } = this.port;
-    return ringOf(cluster)
-      .topology.members.filter((member) => !isRemoved(member))
-      .filter(({ name }) => members.every((member) => member.name !== name || isRemoved(member)))
+    const { topology } = ringOf(cluster);
+    const dead = topology.members
+      .filter((member) => !isRemoved(member))
+      .filter(({ name }) => members.every((member) => member.name !== name || isRemoved(member)));
+    // A joining member takes no hints, and its copy of a write counts only together with an owner's.
+    const holders = dead.filter(({ state }) => state !== 'joining').map(({ name }) => name);
+    const lastEpochs = holders.map((name) => cluster.node(name).reportEpoch ?? topology.epoch);
+    const warning = lastCopiesWarning({
+      replicas: Math.min(topology.replicas, topology.move?.resize?.replicas ?? topology.replicas),
+      givenUp: holders,
+      unrestored: topology.members.filter(lacksData).map(({ name }) => name),
+      // A refill does not wait for a member with which it shares no vnode, and leaves no trace but its two epochs.
+      refilledMeanwhile: Math.floor((topology.epoch - Math.min(topology.epoch, ...lastEpochs)) / 2),
+    });
+    const givenUp = dead
       .map(({ name }) => {
         const held = cluster.node(name).lastReport?.hintsHeld;
         const sum = (field: 'keys' | 'bytes') => held?.reduce((all, each) => all + each[field], 0) ?? null;
         return { node: name, keys: sum('keys'), bytes: sum('bytes') };
       })
-      .filter(({ keys }) => keys !== 0);
+      .filter(({ keys }) => keys !== 0 || warning !== undefined);
+    return { givenUp, warning };
   }
 
   private respond(
@@ -184,7 +206,9 @@ export class ChangeHandler {
                 }));
         const room = checkReceivers(this.port.cluster, document) ?? checkRoom(disk ?? []);
         if ('refusal' in room) return this.refuse(room.refusal);
+        const loss = this.lossOf(document);
         const warnings = [
+          ...(loss.warning === undefined ? [] : [`${loss.warning}. ${WAY_FORWARD}`]),
           ...room.warnings,
           ...checked.warnings,
           ...removalWarnings(ring.topology, document),
@@ -195,7 +219,7 @@ export class ChangeHandler {
           digest: hexOf(response.digest),
           epoch: document.epoch,
           transfers: transferStats(document, this.bytesOf),
-          givenUp: this.givenUp(document),
+          givenUp: loss.givenUp,
           // This coordinator has no status for joining nodes yet. The members can reach them, or there would
           // be no plan.
           waitsFor: membersNotAlive(
@@ -294,17 +318,15 @@ function hexOf(digest: TopologyDigest): string {
   return Buffer.from(digest, 'latin1').toString('hex');
 }
 
-/**
- * Builds the refusal of a change that would lose hints. Only an operator's explicit consent discards an
- * acknowledged hint (rule 6).
- */
-function hintLossProblem(givenUp: ChangePlan['givenUp']): Problem {
+/** Only an operator's explicit consent discards an acknowledged hint (rule 6), or the last copy of a write (rule 45). */
+function lossProblem({ givenUp, warning }: Loss): Problem {
+  if (warning !== undefined) return { code: 'change_refused', detail: `${warning}. ${WAY_FORWARD}` };
   const held = givenUp.map(({ node, keys }) =>
     keys === null ? `${node} holds an unknown number of hints` : `${node} holds ${keys} hints`,
   );
   return {
     code: 'change_refused',
-    detail: `Hints would be lost, and each may be the only copy of a write: ${held.join(', ')}. Restart that node first, or commit with "loseData": true (--lose-data).`,
+    detail: `Hints would be lost, and each may be the only copy of a write: ${held.join(', ')}. ${WAY_FORWARD}`,
   };
 }
 
