@@ -64,7 +64,12 @@ it('a cluster prints what the operations pages show', { timeout: 900_000 }, asyn
   await show('circlet backup verify');
   await show('circlet export');
   await run('circlet delete users --all --yes');
+  await client.bucket('users').set('user-1', 'written since the backup');
   await show('circlet import');
+  expect([await run('circlet get users user-0'), await run('circlet get users user-1')]).toEqual([
+    '0',
+    '"written since the backup"',
+  ]);
 
   await supervisor.addStorage('storage-3');
   await eventually('circlet cluster plan join storage-3').toContain('Commit it');

@@ -61,7 +61,7 @@ it.for(['a directory', 'S3'])(
 
     const locks = circlet.atomic('locks');
     const former = await locks.lock('leader', { ttlSeconds: 900 });
-    const made = JSON.parse(await cli(['backup', '--all', '--require-complete', '-o', 'json']));
+    const made = JSON.parse(await cli(['backup', '--all', '-o', 'json']));
     await former.release();
     expect(made.backups).toMatchObject([{ complete: true, nodes: 4 }]);
     const ages = async () => JSON.parse(await cli(['status', '-o', 'json'])).cluster.backups;
@@ -112,7 +112,7 @@ it.for(['a directory', 'S3'])(
     expect(await locks.holder('leader')).toMatchObject({ token: former.token });
     await cli(['delete', '--atomic', 'locks', 'leader']);
     expect(await tokenOf('leader')).toBeGreaterThan(lastToken);
-    const { backups } = JSON.parse(await cli(['backup', '--all', '--require-complete', '-o', 'json']));
+    const { backups } = JSON.parse(await cli(['backup', '--all', '-o', 'json']));
     expect(backups).toMatchObject([{ nodes: 5 }]);
   },
 );
@@ -145,7 +145,7 @@ it('backups that are made during transfers between two buckets have balances tha
     }
   }
   async function backUp(): Promise<string> {
-    return JSON.parse(await cli('backup', '--all', '--require-complete', '-o', 'json')).backups[0].name;
+    return JSON.parse(await cli('backup', '--all', '-o', 'json')).backups[0].name;
   }
   const twice = async () => [await backUp(), await backUp()];
   const [names] = await Promise.all([

@@ -161,7 +161,7 @@ it.for([
   allowLoggedErrors('majority_lost');
   const { supervisor, layout } = cluster;
   await expectEngines(from, from, from);
-  const { backups } = (await cli('backup', '--all', '--require-complete')) as { backups: [{ name: string }] };
+  const { backups } = (await cli('backup', '--all')) as { backups: [{ name: string }] };
   await supervisor.down();
   chooseEngine(to);
   for (const { name, dataDir } of layout.storage) {

@@ -78,7 +78,7 @@ beforeAll(async () => {
   await connect({ url }).atomic('b').increment('count', 7);
   backedUp = await exported();
   assert(backedUp.trim().split('\n').length === KEYS, 'the export has all keys');
-  const args = ['backup', '--all', '--require-complete'];
+  const args = ['backup', '--all'];
   time = (await circlet<{ backups: [{ name: string }] }>(cluster, ...args)).backups[0].name;
 }, 120_000);
 afterAll(async () => {

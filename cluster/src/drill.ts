@@ -1,10 +1,12 @@
 import { globSync } from 'node:fs';
 import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
+import { COVERED_BY_OTHER_PARTS } from '@circlet/shared/api/backup-gaps.ts';
 import type { NodeList } from '@circlet/shared/api/cluster.ts';
 import { degradedGuarantee } from '@circlet/shared/protocol/operator-node/backup.ts';
 import { areTorn } from '@circlet/storage/backup/catalog.ts';
 import { findNamedBackup } from '@circlet/storage/backup/find-backup.ts';
+import { gapsIn } from '@circlet/storage/backup/read-backup.ts';
 import { restoreBackup } from '@circlet/storage/backup/restore-backup.ts';
 import { DEFAULT_ENGINE } from '@circlet/storage/engines/data-directory.ts';
 import { fetchJson } from './actual-shape.ts';
@@ -28,6 +30,9 @@ export async function restoreInto(dataDir: string, location: string): Promise<vo
     say('This is the backup of one node, so it lacks the keys that only other nodes had.');
   else if (backup.isDegraded) say(`The backup is degraded. ${degradedGuarantee(backup.missing)}`);
   if (areTorn(backup.parts)) say('The backup may hold half a transaction.');
+  const gaps = gapsIn(backup.parts);
+  if (gaps !== undefined)
+    say(`Warning: ${gaps}.${backup.kind === 'cluster' ? ` ${COVERED_BY_OTHER_PARTS}` : ''}`);
   const { clusterKey } = secretsIn(dataDir);
   const keys = await restoreBackup(DEFAULT_ENGINE, {
     parts: backup.parts,

@@ -1,6 +1,6 @@
 import { execFileSync, spawn, spawnSync } from 'node:child_process';
 import { once } from 'node:events';
-import { mkdirSync, readdirSync, readFileSync, rmSync, symlinkSync } from 'node:fs';
+import { mkdirSync, globSync, readdirSync, readFileSync, rmSync, symlinkSync } from 'node:fs';
 import { join } from 'node:path';
 import { freePorts } from '@circlet/cluster/free-ports.ts';
 import { circletOutput } from '@circlet/cluster/testing/circlet.ts';
@@ -124,7 +124,7 @@ it("RocksDB's commands fail and leave the store in place if a file cannot be cop
   // An operator's shell has no -e.
   const { status } = spawnSync('sh', ['-c', `${rocksdb}`], { env: { ...process.env, DIR, COPY_FROM } });
   expect(status).toBe(1);
-  expect(readdirSync(join(DIR, 'old'))).toEqual([]);
+  expect(globSync('old.*/*', { cwd: DIR })).toEqual([]);
 });
 
 it('"Deleted files" saves the data of "circlet dev" after its whole directory was deleted', async () => {

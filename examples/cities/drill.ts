@@ -30,7 +30,7 @@ export async function drillAndLoseDisk(
   bucket: string,
   say: (line: string) => void,
 ): Promise<DrillReport> {
-  const made = await circlet(layout, 'backup', '--all', '--require-complete', '-o', 'json');
+  const made = await circlet(layout, 'backup', '--all', '-o', 'json');
   const { name } = must((JSON.parse(made) as { backups: { name: string }[] }).backups[0], 'a cluster backup');
   say(`backed up as ${name}; restoring it in a drill, which deletes the bucket and backs up`);
   const counts = await drill(layout, name, bucket);
@@ -73,7 +73,7 @@ async function drill(
     await circlet(layout, 'wait', '--for', '5m');
     const restored = await count();
     await circlet(layout, 'delete', bucket, '--all', '--yes');
-    await circlet(layout, 'backup', '--all', '--require-complete');
+    await circlet(layout, 'backup', '--all');
     return { restored, left: await count() };
   } finally {
     await supervisor.down();

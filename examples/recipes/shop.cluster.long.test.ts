@@ -124,7 +124,7 @@ it("a shop's orders, stock and logins agree after kills under load, and after a 
   }
   await cli('wait');
   const beforeBackup = { ...customers.placed };
-  const made = JSON.parse(await cli('backup', '--all', '--require-complete', '-o', 'json'));
+  const made = JSON.parse(await cli('backup', '--all', '-o', 'json'));
   await customers.untilMoreOrders();
   await customers.stop();
   expect(await audit(circlet)).toEqual({ orders: customers.placed, users: customers.users });

@@ -364,6 +364,7 @@ export function kindsOf(any: Ingredients): Kinds {
       backupAttempts: orAbsent(
         fc.record({ tornMs: any.number, hasFailed: fc.boolean(), runningMs: any.number }),
       ),
+      backupCorruptRows: orAbsent(any.number),
       quietest: orAbsent(any.number),
       syncMs: orAbsent(any.number),
       backlogs: orAbsent(fc.array(fc.record({ name: any.name, rows: any.number }), { maxLength: 3 })),

@@ -3,7 +3,7 @@ import type { Topology } from '@circlet/shared/ring/topology.ts';
 import type { SliceSize } from '../src/core/background/job.ts';
 import type { BackupGroup, Backups } from '../src/core/backup/backups.ts';
 import { BackupHold } from '../src/core/backup/hold.ts';
-import { hasReapedSince, piecesOf } from '../src/core/backup/pieces.ts';
+import { hasReapedSince, piecesOf, type Suspect } from '../src/core/backup/pieces.ts';
 import type { CutState } from '../src/core/backup/snapshot.ts';
 import type { Store } from '../src/core/store/store.ts';
 
@@ -17,6 +17,7 @@ export interface MadeBackup {
 /** A node's backups, which advance only when the test says so. */
 export class SteppedBackups implements Backups {
   state: BackupState = { ...NO_BACKUPS, status: 'none' };
+  corruptRows = 0;
   schedule: Backups['schedule'] = 'later';
   last: Backups['last'];
   /** The topology of the last tick. */
@@ -30,6 +31,7 @@ export class SteppedBackups implements Backups {
   /** Copies the next piece of the running backup, if there is one. */
   step: () => void = () => undefined;
   private readonly store: Store;
+  private readonly suspects: Suspect[] = [];
 
   constructor(store: Store) {
     this.store = store;
@@ -44,11 +46,14 @@ export class SteppedBackups implements Backups {
     const [reader, pieces] = [piecesOf(this.store, () => this.slice, snapshot), [] as Uint8Array[]];
     this.state = { ...this.state, status: 'running' };
     this.schedule = 'later';
+    this.corruptRows = 0;
     this.step = () => {
       const { value: piece } = reader.next();
       this.lastPiece = piece?.encoded;
       if (piece !== undefined) {
         this.hold.onCopied(piece.scanning);
+        this.corruptRows += piece.damaged;
+        this.suspects.push(...piece.suspects);
         pieces.push(piece.encoded);
         return;
       }
@@ -58,6 +63,10 @@ export class SteppedBackups implements Backups {
       this.state = { ...this.state, status: 'done' };
       this.step = () => undefined;
     };
+  }
+
+  takeSuspects(): readonly Suspect[] {
+    return this.suspects.splice(0);
   }
 
   finish(): void {

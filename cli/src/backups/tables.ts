@@ -1,6 +1,6 @@
 import type { Backup, ClusterBackup } from '@circlet/shared/api/backups.ts';
 import { formatBytes, formatCount } from '../output/human.ts';
-import type { Column } from '../output/table.ts';
+import { type Column, formatTable } from '../output/table.ts';
 
 export const NODE_COLUMNS: readonly Column<Backup>[] = [
   { title: 'NAME', value: ({ name }) => name },
@@ -26,6 +26,23 @@ function statusOf({ complete, degraded, torn, missing }: ClusterBackup): string 
   return `${degraded === true ? 'degraded: without' : 'lacks'} ${missing.join(', ')}`;
 }
 
+export type WithGaps = Pick<Backup, 'corruptRows'>;
+
+/** Formats a table of backups, with a column for the corrupt rows that they lack if any does. */
+export function backupTable<T extends object>(
+  columns: readonly Column<T>[],
+  backups: readonly (T & WithGaps)[],
+): string {
+  const hasGaps = backups.some(({ corruptRows }) => corruptRows !== undefined);
+  return formatTable<T & WithGaps>(hasGaps ? [...columns, GAPS_COLUMN] : columns, backups);
+}
+
+const GAPS_COLUMN: Column<WithGaps> = {
+  title: 'CORRUPT ROWS LEFT OUT',
+  value: ({ corruptRows = 0 }) => formatCount(corruptRows),
+  align: 'right',
+};
+
 /** Who made a backup that was found in a location. */
 export interface Maker {
   readonly cluster: string;
@@ -35,7 +52,7 @@ export interface Maker {
   readonly restoredFrom: string | null;
 }
 
-export interface SingleBackup extends Maker {
+export interface SingleBackup extends Maker, WithGaps {
   readonly name: string;
   readonly bytes: number;
 }

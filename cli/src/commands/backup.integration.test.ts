@@ -73,37 +73,55 @@ describe('backup', () => {
     ).toEqual(['/v1/backups/a', '/v1/backups/b']);
   });
 
+  test.each([[[]], [['--require-complete']]])(
+    'backup --all %j fails if no cluster backup results',
+    async (flags) => {
+      const [before, earlier] = [backupList(node('a')), clusterList([])];
+      proxy.next(before, earlier, before, respond(202, node('a')), backupList(done('a')), earlier);
+      const result = await run('--all', ...flags);
+      expect(result.code).toEqual(EXIT.failure);
+      expect(result.stderr).toContain('not a complete cluster backup');
+    },
+  );
+
   test.each([
-    [[], EXIT.ok],
-    [['--require-complete'], EXIT.failure],
-  ])('backup --all %j says so if no cluster backup results, and exits with %i', async (flags, code) => {
-    const [before, earlier] = [backupList(node('a')), clusterList([])];
-    proxy.next(before, earlier, before, respond(202, node('a')), backupList(done('a')), earlier);
-    const result = await run('--all', ...flags);
-    expect(result.code).toEqual(code);
-    expect(result.stderr).toContain('not a complete cluster backup');
+    [0, [], EXIT.ok, /^circlet: the backup lacks 2 rows that were corrupt on a\. Its other parts have every/],
+    [
+      1,
+      ['a', 'b'],
+      EXIT.failure,
+      /^circlet: the backup lacks 3 rows .* \(2 on a, 1 on b\)\. The nodes are repairing/,
+    ],
+  ])('backup --all counts the corrupt rows of a, and %i of b', async (ofB, missing, code, stderr) => {
+    const before = backupList(node('a'), node('b'));
+    const after = backupList(
+      { ...done('a'), corruptRows: 2 },
+      { ...done('b'), corruptRows: ofB || undefined },
+    );
+    const starts = [respond(202, node('a')), respond(202, node('b'))];
+    proxy.next(before, clusterList(), before, ...starts, after, clusterList(missing));
+    const result = await run('--all');
+    expect(result).toMatchObject({ code, stderr: expect.stringMatching(stderr) });
+    expect(result.stdout.toString()).toMatch(/CORRUPT ROWS LEFT OUT\na .* 2\n/);
   });
 
   test.each([
     ['succeeds', clusterList([]), EXIT.ok],
     ['fails for good', clusterList(), EXIT.failure],
-  ])(
-    'backup --all --require-complete repeats backups that missed each other, and %s',
-    async (_, last, code) => {
-      const before = backupList(node('a'), node('b'));
-      const attempt = [
-        clusterList(),
-        before,
-        respond(202, node('a')),
-        respond(202, node('b')),
-        backupList(done('a'), done('b')),
-      ];
-      proxy.next(before, ...attempt, clusterList(), ...attempt, last);
-      const result = await run('--all', '--require-complete');
-      expect(result).toMatchObject({ code, stderr: expect.stringContaining('Trying once more') });
-      expect(proxy.seen.filter(({ method }) => method === 'POST')).toHaveLength(4);
-    },
-  );
+  ])('backup --all repeats backups that missed each other, and %s', async (_, last, code) => {
+    const before = backupList(node('a'), node('b'));
+    const attempt = [
+      clusterList(),
+      before,
+      respond(202, node('a')),
+      respond(202, node('b')),
+      backupList(done('a'), done('b')),
+    ];
+    proxy.next(before, ...attempt, clusterList(), ...attempt, last);
+    const result = await run('--all');
+    expect(result).toMatchObject({ code, stderr: expect.stringContaining('Trying once more') });
+    expect(proxy.seen.filter(({ method }) => method === 'POST')).toHaveLength(4);
+  });
 
   const unlisted = respond(409, { code: 'backup_refused', status: 409, detail: 'The bucket is slow.' });
 
@@ -121,7 +139,7 @@ describe('backup', () => {
       backupList(done('a')),
       clusterList([], []),
     );
-    const result = await run('--all', '--require-complete');
+    const result = await run('--all');
     expect(result).toMatchObject({ code, stderr: expect.stringMatching(stderr) });
   });
 
@@ -146,7 +164,7 @@ describe('backup', () => {
       refusal,
       clusterList([], []),
     );
-    const result = await run('--all', '--require-complete', '-o', 'json');
+    const result = await run('--all', '-o', 'json');
     expect(result).toMatchObject({ code: 0, stderr: '' });
     expect(jsonOf(result)).toMatchObject({ nodes: [done('a')], backups: [{ name: '2026-12-11T060000Z' }] });
   });

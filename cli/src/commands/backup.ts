@@ -1,11 +1,13 @@
 import { existsSync } from 'node:fs';
+import { COVERED_BY_OTHER_PARTS, describeGaps } from '@circlet/shared/api/backup-gaps.ts';
 import type { Backup, ClusterBackup } from '@circlet/shared/api/backups.ts';
 import { CircletError } from '@circlet/client/index.ts';
 import { pause } from '@circlet/client/transport/retry.ts';
-import type { Command } from 'commander';
+import { type Command, Option } from 'commander';
 import { AdminClient, type AdminOptions } from '../support/admin.ts';
 import { type BackupResult, makeBackups } from '../backups/make.ts';
 import {
+  backupTable,
   CLUSTER_COLUMNS,
   MAKER_COLUMNS,
   NODE_COLUMNS,
@@ -18,12 +20,10 @@ import { Failure, reasonOf, usageFailure } from '../output/failure.ts';
 import { formatBytes, formatCount, plural, printable } from '../output/human.ts';
 import { addAdminOption } from '../support/settings.ts';
 import { warnOnSignal } from '../support/signals.ts';
-import { formatTable } from '../output/table.ts';
 import { say, sayError, sayWarning, writeData, writeJson } from '../output/terminal.ts';
 
 interface Options extends AdminOptions {
   readonly all?: true;
-  readonly requireComplete?: true;
   readonly from?: string;
 }
 
@@ -37,13 +37,14 @@ export function addBackup(program: Command): void {
     .usage('[options] [names...]\n       circlet backup verify BACKUP')
     .description(
       "Without arguments, show each node's latest backup and the cluster backups. With --all, back up the cluster under one " +
-        'name, and wait. If a node is down, the others make a degraded backup, and the exit code is 1. With names, back up those nodes.\n\n' +
+        'name, wait, and fail unless that backup is complete. If a node is down, the others still make a degraded backup. With names, back up those nodes.\n\n' +
         '"verify" reads a backup through, without a cluster. BACKUP is the --backup-dir or --backup-url of the nodes, followed ' +
         'by a name, such as s3://bucket/prefix/2026-12-17T060000Z.',
     )
     .argument('[names...]', 'storage nodes')
     .option('--all', 'every storage node')
-    .option('--require-complete', 'with --all, fail unless the result is a complete cluster backup')
+    // It has no effect, but installed CronJobs pass it.
+    .addOption(new Option('--require-complete').hideHelp())
     .option(
       '--from <location>',
       'list the backups of all clusters in a directory or at an s3:// URL, without a cluster',
@@ -53,8 +54,6 @@ export function addBackup(program: Command): void {
     const options = command.optsWithGlobals<Options>();
     if (names.length > 0 && options.all === true)
       throw usageFailure('node names and --all exclude each other. Give one.');
-    if (options.requireComplete === true && options.all !== true)
-      throw usageFailure('--require-complete needs --all.');
     if (options.from !== undefined) return await listAt(options.from, names, options);
     const [first, second = ''] = names;
     // A node may be named "verify", but none is named like a path.
@@ -78,8 +77,8 @@ async function listAt(location: string, names: readonly string[], options: Optio
   const isAnyRestored = all.some(({ restoredFrom }) => restoredFrom !== null);
   const makers = [...(generations > 1 ? MAKER_COLUMNS : []), ...(isAnyRestored ? [RESTORED_COLUMN] : [])];
   const tables = [
-    backups.length > 0 && formatTable([...CLUSTER_COLUMNS, ...makers], backups),
-    singleBackups.length > 0 && formatTable([...SINGLE_COLUMNS, ...makers], singleBackups),
+    backups.length > 0 && backupTable([...CLUSTER_COLUMNS, ...makers], backups),
+    singleBackups.length > 0 && backupTable([...SINGLE_COLUMNS, ...makers], singleBackups),
   ];
   await writeData(tables.filter(Boolean).join('\n'));
   explainStatus(backups);
@@ -107,7 +106,10 @@ function explainStatus(backups: readonly ClusterBackup[]): void {
 
 async function verify(location: string, { o }: Options): Promise<void> {
   const verified = await (await import('../backups/offline/inspect.ts')).verify(location);
-  const { kind, degraded, torn, nodes, rows, bytes } = verified;
+  const { kind, degraded, torn, nodes, rows, bytes, corruptRows } = verified;
+  // A cluster backup with corrupt rows is found only if its other parts make up for them.
+  const hasGaps = corruptRows !== undefined && kind === 'node';
+  const verdict = hasGaps ? 'is incomplete' : corruptRows === undefined ? 'is intact' : 'can be restored';
   const what =
     kind === 'cluster'
       ? `a ${torn === true ? 'torn' : degraded === true ? 'degraded' : 'complete'} backup of ${plural(nodes.length, 'node')}`
@@ -115,8 +117,9 @@ async function verify(location: string, { o }: Options): Promise<void> {
   if (o === 'json') await writeJson(verified);
   else
     await writeData(
-      `${printable(`${location} is intact: ${what}`)}, with ${plural(rows, 'row')} in ${formatBytes(bytes)}\n`,
+      `${printable(`${location} ${verdict}: ${what}`)}, with ${plural(rows, 'row')} in ${formatBytes(bytes)}\n`,
     );
+  if (hasGaps) process.exitCode = EXIT.failure;
 }
 
 async function make(client: AdminClient, options: Options, names: readonly string[]): Promise<void> {
@@ -126,7 +129,7 @@ async function make(client: AdminClient, options: Options, names: readonly strin
     sayError('interrupted. Backups that have started continue: "circlet backup" shows them.'),
   );
   let attempt = await attemptBackup(client, wanted, isAll);
-  if (options.requireComplete === true && haveMissedEachOther(attempt)) {
+  if (haveMissedEachOther(attempt)) {
     say('The nodes did not back up together. Trying once more.');
     attempt = await attemptBackup(client, wanted, isAll);
   }
@@ -134,11 +137,13 @@ async function make(client: AdminClient, options: Options, names: readonly strin
   await show(options, ended, made);
   const unsuccessful = ended.filter(({ outcome }) => outcome !== 'done');
   if (unsuccessful.length > 0 && isKnown && made?.length === 0) sayWarning('no cluster backup was made.');
-  if (unsuccessful.length > 0) throw new Failure(unsuccessful.map(failureText).join(' '), EXIT.failure);
-  if (!isAll || made?.[0]?.complete === true) return;
-  const why = isKnown ? whyNotComplete(made?.[0]) : UNKNOWN;
-  if (options.requireComplete === true) throw new Failure(why, EXIT.failure);
-  if (made !== undefined) sayWarning(why);
+  const isComplete = made?.[0]?.complete === true;
+  const gaps = describeGaps(ended.filter(({ outcome }) => outcome === 'done'));
+  if (gaps !== undefined && isComplete) sayWarning(printable(`${gaps}. ${COVERED_BY_OTHER_PARTS}`));
+  const failures = unsuccessful.map(failureText);
+  if (gaps !== undefined && !isComplete) failures.push(printable(`${gaps}. ${AFTER_REPAIR}`));
+  if (failures.length > 0) throw new Failure(failures.join(' '), EXIT.failure);
+  if (isAll && !isComplete) throw new Failure(isKnown ? whyNotComplete(made?.[0]) : UNKNOWN, EXIT.failure);
 }
 
 interface Attempt {
@@ -174,12 +179,14 @@ async function attemptBackup(
 
 /**
  * A node that has begun a scheduled backup starts no second one. After a restore, each node begins one as soon as it is
- * refilled, so their backups form no cluster backup.
+ * refilled, so their backups form no cluster backup. A second try would come too early for the repair of corrupt rows.
  */
 function haveMissedEachOther({ ended, made, isKnown }: Attempt): boolean {
-  const areAllDone = ended.every(({ outcome }) => outcome === 'done');
+  const areAllWhole = ended.every(
+    ({ outcome, corruptRows }) => outcome === 'done' && corruptRows === undefined,
+  );
   return (
-    isKnown && ended.length > 1 && areAllDone && made?.[0]?.complete !== true && made?.[0]?.torn !== true
+    isKnown && ended.length > 1 && areAllWhole && made?.[0]?.complete !== true && made?.[0]?.torn !== true
   );
 }
 
@@ -190,13 +197,15 @@ function whyNotComplete(made: ClusterBackup | undefined): string {
   );
 }
 
+const AFTER_REPAIR =
+  'The nodes are repairing such rows from the other owners: back up again in two minutes, and look for row_lost in "circlet status".';
 const UNKNOWN =
   'every node has a backup, but whether they are a complete cluster backup is unknown, because a listing failed. ' +
   '"circlet backup" lists them.';
 const TORN =
   'the cluster backup is torn: look for backup_torn or row_suspect in the logs of the nodes, and run it again.';
 const NOT_COMPLETE =
-  'every node has a backup, but they are not a complete cluster backup. That needs nodes of this release that share one ' +
+  'every node has a backup, but they are not a complete cluster backup. That needs nodes that share one ' +
   'location and start together. If they do, run it again.';
 
 /** Only this listing tells the new backup from earlier ones, so it gets a second try. */
@@ -242,13 +251,13 @@ async function show(
   backups: readonly ClusterBackup[] | undefined,
 ): Promise<void> {
   if (o === 'json') {
-    const nodes = states.map(({ name, status, begun, copied, of, reason, whole }) => {
-      return { name, status, begun, copied, of, reason, whole };
+    const nodes = states.map(({ name, status, begun, copied, of, reason, whole, corruptRows }) => {
+      return { name, status, begun, copied, of, reason, whole, corruptRows };
     });
     return await writeJson({ nodes, backups });
   }
-  await writeData(formatTable(NODE_COLUMNS, states));
+  await writeData(backupTable(NODE_COLUMNS, states));
   if (backups !== undefined && backups.length > 0)
-    await writeData(`\n${formatTable(CLUSTER_COLUMNS, backups)}`);
+    await writeData(`\n${backupTable(CLUSTER_COLUMNS, backups)}`);
   explainStatus(backups ?? []);
 }

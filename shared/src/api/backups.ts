@@ -15,6 +15,8 @@ const backupSchema = z.object({
   reason: z.string().nullable(),
   /** When the newest complete backup started. */
   whole: time,
+  /** The rows that its last backup has left out because they were corrupt. Absent if there are none. */
+  corruptRows: z.int().optional(),
 });
 
 export const backupsSchema = z.object({ nodes: z.array(backupSchema) });

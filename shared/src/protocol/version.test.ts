@@ -168,7 +168,7 @@ describe('the wire protocol', () => {
       topologyLayout,
     ];
     expect(sha256(...layouts), WHAT_TO_DO).toBe(
-      '640b3d473b5c37ad1003a3d82b3e0d4c7cf245922ee716395263f956930943a9',
+      'daebf25536d5a42d987cf3042d083d05940312a9c0ed2b7878d7ae336e3ab22e',
     );
   });
 

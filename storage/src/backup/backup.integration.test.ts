@@ -19,6 +19,7 @@ import { fill, keysOf, putRow, rowsOf, stateWith } from '../../testing/rows.ts';
 import { locate } from '../core/hints/hint-ledger.ts';
 import { DIGEST_KEY } from '../../testing/one-key.ts';
 import { topologyOf } from '../../testing/ring.ts';
+import { MemoryStore } from '../core/store/memory-store.ts';
 import { decodeRow, encodeRow, stateFields } from '../core/store/row.ts';
 import { works } from '../../testing/durable/programs.ts';
 import { corruptMarkerPathOf } from '../engines/durable/damage.ts';
@@ -503,6 +504,37 @@ describe('cluster backups', () => {
     const file = join(base, 'backups', `a-${NAME}`, MANIFEST_FILE);
     writeFileSync(file, JSON.stringify({ ...JSON.parse(readFileSync(file, 'utf8')), damaged: 1 }));
     expect(await listed()).toEqual([[NAME, ...missing]]);
+  });
+
+  it('a cluster backup that corrupt rows have spoiled names them, and is repeated once', async () => {
+    vi.useFakeTimers({ toFake: ['Date'] });
+    const memory = new MemoryStore();
+    fill(memory, KEYS);
+    const corrupt = KEYS.slice(0, 2).map((key) => locate(key));
+    for (const at of corrupt) memory.damage('rows', at);
+    const onListed = vi.fn<PodBackupsOptions['onListed']>();
+    const pod = podOf('a', { store: memory, everyMs: 86_400_000, onListed });
+    const scheduleAfter = async (day: number) => {
+      const group = groupAt(day, { nodes: ['a'] });
+      vi.setSystemTime(group.stampMs);
+      await makePart(pod, group);
+      pod.list({ role: 'coordinator', name: 'p' }, day);
+      await vi.waitUntil(() => onListed.mock.lastCall?.[1].id === day);
+      vi.setSystemTime(group.stampMs + 6 * 60_000);
+      return pod.schedule;
+    };
+    expect(await scheduleAfter(17)).toBe('due');
+    expect(new Set(pod.takeSuspects())).toEqual(
+      new Set(corrupt.map(({ prefix }) => ({ table: 'rows', prefix }))),
+    );
+    expect(pod.takeSuspects()).toEqual([]);
+    await expect(restore(join(base, 'backups', NAME))).rejects.toThrow(
+      'is incomplete, because the backup lacks 2 rows that were corrupt on a;',
+    );
+    expect(await scheduleAfter(18)).toBe('soon');
+    expect(pod.corruptRows).toBe(2);
+    const restarted = podOf('a');
+    await expect.poll(() => restarted.corruptRows).toBe(2);
   });
 
   it('a backup during which a reap round ended is no part of a cluster backup', async () => {

@@ -37,6 +37,10 @@ export const isComplete = ({ missing, isTorn }: ClusterBackup): boolean => missi
 export const isRestorable = ({ missing, isDegraded }: ClusterBackup): boolean =>
   missing.length === 0 || isDegraded;
 
+/** Whether the backup does not count some parts that it has. */
+export const hasTooManyCorruptParts = ({ parts, missing }: ClusterBackup): boolean =>
+  parts.some(({ manifest }) => missing.includes(manifest.node));
+
 export const haveTransactions = (parts: readonly NodeBackup[]): boolean =>
   parts.some(({ manifest }) => manifest.hasTransactions === true);
 

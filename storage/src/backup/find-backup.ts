@@ -1,7 +1,13 @@
-import { Catalog, type ClusterBackup, clusterBackupsIn, isRestorable } from './catalog.ts';
+import {
+  Catalog,
+  type ClusterBackup,
+  clusterBackupsIn,
+  hasTooManyCorruptParts,
+  isRestorable,
+} from './catalog.ts';
 import { BackupUnusable, MANIFEST_FILE, ROWS_FILE } from './manifest.ts';
 import { type ClusterBackupPath, parseClusterBackupPath, shortIdOf, withoutLastSlash } from './names.ts';
-import { locationOf, type NodeBackup, openBackup } from './read-backup.ts';
+import { gapsIn, locationOf, type NodeBackup, openBackup } from './read-backup.ts';
 import { openRepository } from './repository/open.ts';
 import type { Repository } from './repository/repository.ts';
 
@@ -73,8 +79,13 @@ async function findClusterBackup(catalog: Catalog, path: ClusterBackupPath): Pro
           .join(', ')}`;
   if (backup === undefined)
     throw new BackupUnusable(`${location} has no cluster backup named ${stamp}; ${others}`);
+  const absent = backup.missing.filter((node) => !backup.parts.some((part) => part.manifest.node === node));
+  const causes = [
+    absent.length > 0 && `it has no usable part of ${absent.join(', ')}`,
+    hasTooManyCorruptParts(backup) && gapsIn(backup.parts),
+  ].filter(Boolean);
   throw new BackupUnusable(
-    `the cluster backup ${location}/${stamp} is incomplete, because it has no usable part of ${backup.missing.join(', ')}; ${others}. To restore what it has, give its parts to "circlet storage restore": ${backup.parts.map(locationOf).join(' ')}`,
+    `the cluster backup ${location}/${stamp} is incomplete, because ${causes.join(', and ')}; ${others}. To restore what it has, give its parts to "circlet storage restore": ${backup.parts.map(locationOf).join(' ')}`,
   );
 }
 

@@ -9,9 +9,9 @@ import {
 import type { Topology } from '@circlet/shared/ring/topology.ts';
 import { type BackupGroup, type Backups, hexOfGeneration } from '../core/backup/backups.ts';
 import { BackupHold } from '../core/backup/hold.ts';
-import { hasReapedSince } from '../core/backup/pieces.ts';
+import { hasReapedSince, type Suspect } from '../core/backup/pieces.ts';
 import type { Store } from '../core/store/store.ts';
-import { Catalog, isComplete } from './catalog.ts';
+import { Catalog, hasTooManyCorruptParts, isComplete } from './catalog.ts';
 import { Housekeeper, messageOf } from './housekeeper.ts';
 import { BackupUnusable, type Manifest } from './manifest.ts';
 import { timestampOf, timeOf } from './names.ts';
@@ -53,6 +53,9 @@ export class PodBackups implements Backups {
   private housekeeper: Housekeeper | undefined;
   private earliestStampMs = 0;
   private wasRepeat = false;
+  /** Undefined until this process has begun a backup. */
+  private leftOut: number | undefined;
+  private readonly suspects: Suspect[] = [];
 
   constructor(options: PodBackupsOptions) {
     this.options = options;
@@ -63,6 +66,10 @@ export class PodBackups implements Backups {
     const last = this.housekeeper?.own?.lastOfNode;
     if (last === undefined || this.current.lastCompleteMs > 0) return this.current;
     return { ...this.current, lastCompleteMs: Date.parse(last.manifest.begun) };
+  }
+
+  get corruptRows(): number {
+    return this.leftOut ?? this.housekeeper?.own?.lastOfNode?.manifest.damaged ?? 0;
   }
 
   get last(): LastBackups | undefined {
@@ -92,16 +99,18 @@ export class PodBackups implements Backups {
     if (status === 'failed' && !isOver(startedMs, RETRY_MS)) return 'later';
     if (isOver(lastCompleteMs, everyMs)) return status === 'failed' ? 'retry' : 'due';
     if (this.isLastToRepeat && isOver(lastCompleteMs, RETRY_MS)) return 'due';
-    return this.isLastTorn || isOver(last.completeMs, everyMs / 2) ? 'soon' : 'later';
+    return this.isLastSpoiled || isOver(last.completeMs, everyMs / 2) ? 'soon' : 'later';
   }
 
-  /** A torn backup is repeated only once, because its cause may last, and reap rounds wait for every backup. */
+  /** A spoiled backup is repeated only once, because its cause may last, and reap rounds wait for every backup. */
   private get isLastToRepeat(): boolean {
-    return !this.wasRepeat && this.isLastTorn;
+    return !this.wasRepeat && this.isLastSpoiled;
   }
 
-  private get isLastTorn(): boolean {
-    return this.housekeeper?.own?.ofCluster.at(-1)?.isTorn === true;
+  /** Whether the newest cluster backup is torn, or lacks a part for its corrupt rows. */
+  private get isLastSpoiled(): boolean {
+    const last = this.housekeeper?.own?.ofCluster.at(-1);
+    return last !== undefined && (last.isTorn || hasTooManyCorruptParts(last));
   }
 
   get nextStampMs(): number {
@@ -114,12 +123,17 @@ export class PodBackups implements Backups {
 
   begin(topology: Topology, group?: BackupGroup): void {
     if (this.current.status === 'running') return;
-    this.wasRepeat = this.isLastTorn;
+    this.wasRepeat = this.isLastSpoiled;
+    this.leftOut = 0;
     const begun = new Date(this.hold.snapshot?.wallMs ?? Date.now());
     const { store } = this.options;
     const total = Math.round(store.count('rows') / (store.countedShare ?? 1)) + store.count('hints');
     this.update({ status: 'running', startedMs: begun.getTime(), copied: 0, total, reason: '' });
     void this.run(begun, topology, group);
+  }
+
+  takeSuspects(): readonly Suspect[] {
+    return this.suspects.splice(0);
   }
 
   list(to: Address, id: number): void {
@@ -251,9 +265,11 @@ export class PodBackups implements Backups {
       folder,
       origin: { ...origin, founding: hexOfGeneration(generation), replicas, epoch },
       begun,
-      progress: (table, copied) => {
+      progress: ({ scanning, damaged, suspects }, copied) => {
         this.update({ copied });
-        this.hold.onCopied(table);
+        this.leftOut = this.corruptRows + damaged;
+        this.suspects.push(...suspects);
+        this.hold.onCopied(scanning);
       },
       onAllRead: () => {
         const hasHeld = this.hold.keepsRows;

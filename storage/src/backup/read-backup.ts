@@ -1,4 +1,5 @@
 import { crc32 } from 'node:zlib';
+import { describeGaps } from '@circlet/shared/api/backup-gaps.ts';
 import { DecodeError } from '@circlet/shared/codec/bytes.ts';
 import { hexOfGeneration } from '../core/backup/backups.ts';
 import { type DecodedPiece, decodePiece } from '../core/backup/pieces.ts';
@@ -46,6 +47,13 @@ function asUnusable(backup: NodeBackup, error: unknown): unknown {
 
 export const bytesIn = (parts: readonly NodeBackup[]): number =>
   parts.reduce((sum, { manifest }) => sum + manifest.bytes, 0);
+
+export const corruptRowsIn = (parts: readonly NodeBackup[]): number =>
+  parts.reduce((sum, { manifest }) => sum + manifest.damaged, 0);
+
+/** See {@link describeGaps}. */
+export const gapsIn = (parts: readonly NodeBackup[]): string | undefined =>
+  describeGaps(parts.map(({ manifest }) => ({ name: manifest.node, corruptRows: manifest.damaged })));
 
 export const locationOf = ({ repository, folder }: NodeBackup): string => repository.locationOf(folder);
 

@@ -73,6 +73,31 @@ it('a restore of the newest backup points to one of an earlier disk that has mor
   });
 });
 
+it('a backup that lacks corrupt rows is restored, and the command fails with their number', async () => {
+  const path = place(RELEASE.format6, `a-${NAME}`, { damaged: 2 });
+  await expect(run('a', path)).rejects.toThrow(
+    'the backup lacks 2 rows that were corrupt on a. The rest is restored',
+  );
+  expect(existsSync(join(root, `data-${runs}`, STORE_FILE))).toBe(true);
+});
+
+it('with --if-any, a backup that lacks corrupt rows lets its node rejoin a cluster, but not create one', async () => {
+  place(RELEASE.format6, `a-${NAME}`, { damaged: 1 });
+  const { warned, store } = await run('a', backups, '--if-any');
+  expect(warned).toContain('the backup lacks 1 row that was corrupt on a.');
+  expect(store?.readMeta(ONLY_TO_REJOIN)).toBeDefined();
+});
+
+it('the other parts of a complete cluster backup make up for the corrupt rows of one', async () => {
+  const ofTwo = { ...partOf, replicas: 2 };
+  place(RELEASE.format6, `a-${NAME}`, { partOf: ofTwo, damaged: 1 });
+  place(RELEASE.format6, `b-${NAME}`, { partOf: ofTwo });
+  const { warned } = await run('a', join(backups, NAME), '--initial-members', 'a,b');
+  expect(warned).toContain('lacks 1 row that was corrupt on a. Its other parts have every write');
+  const { store } = await run('a', backups, '--if-any', '--initial-members', 'a,b');
+  expect(store?.readMeta(ONLY_TO_REJOIN)).toBeUndefined();
+});
+
 it('with --if-any, a node that has no backup or has left the cluster stays empty', async () => {
   place(RELEASE.format6, `a-${NAME}`);
   writeFileSync(join(backups, 'a.has-left'), '');

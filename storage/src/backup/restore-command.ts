@@ -1,4 +1,5 @@
 import { join } from 'node:path';
+import { COVERED_BY_OTHER_PARTS } from '@circlet/shared/api/backup-gaps.ts';
 import { identityOf } from '@circlet/shared/io/identity.ts';
 import { readSecrets } from '@circlet/shared/io/secrets.ts';
 import { foundingConfig } from '@circlet/shared/config/cluster-options.ts';
@@ -18,10 +19,10 @@ import { engineFor, hasStore } from '../engines/data-directory.ts';
 import { restoreOnlyOptions, restoreOptions, storageOptions } from '../options.ts';
 import { clusterMarkOf } from './manifest.ts';
 import { parseClusterBackupPath } from './names.ts';
-import { locationOf, type NodeBackup } from './read-backup.ts';
+import { gapsIn, locationOf, type NodeBackup } from './read-backup.ts';
 import { openRepository, sourceEnvironment } from './repository/open.ts';
 import type { FillOptions } from './restore-backup.ts';
-import { planRestore } from './restore-plan.ts';
+import { planRestore, type RestorePlan } from './restore-plan.ts';
 
 /** Help for `storage.mjs restore`, which runs before the node starts, in the node's own environment. */
 export const RESTORE_HELP = `restore BACKUP... [--if-any] [options]
@@ -86,6 +87,19 @@ export async function restore(args: readonly string[]): Promise<void> {
   if (plan.kind === 'node') await restoreNode(plan.parts[0], { ...options, replicas }, plan.isOnlyToRejoin);
   else await restoreShare(plan.parts, { ...options, replicas });
   for (const note of plan.notes) say(note);
+  reportGaps(plan, ifAny);
+}
+
+/** A backup with a gap may be all that is left, so it is restored. An unattended restore must also let its node start. */
+function reportGaps(plan: Exclude<RestorePlan, { kind: 'skip' }>, ifAny: boolean): void {
+  const gaps = gapsIn(plan.parts);
+  if (gaps === undefined) return;
+  const isCovered = plan.kind === 'cluster' && plan.isOneBackup;
+  const effect = isCovered
+    ? COVERED_BY_OTHER_PARTS
+    : 'The rest is restored, and the node can start. Those rows return only if another node or backup has them.';
+  if (!isCovered && !ifAny) throw new Error(`${gaps}. ${effect}`);
+  process.stderr.write(`warning: ${gaps}. ${effect}\n`);
 }
 
 async function restoreNode(backup: NodeBackup, options: Options, isOnlyToRejoin: boolean): Promise<void> {

@@ -5,6 +5,7 @@ import {
   clusterBackupsIn,
   haveTransactions,
   isComplete,
+  isRestorable,
   type ListedBackup,
 } from './catalog.ts';
 import { findBackup, type Found, type OpenLocation } from './find-backup.ts';
@@ -38,7 +39,13 @@ export type RestorePlan =
       readonly isOnlyToRejoin: boolean;
       readonly notes: readonly string[];
     }
-  | { readonly kind: 'cluster'; readonly parts: readonly NodeBackup[]; readonly notes: readonly string[] };
+  | {
+      readonly kind: 'cluster';
+      readonly parts: readonly NodeBackup[];
+      /** The parts are those of one cluster backup, so the others make up for the corrupt rows of each. */
+      readonly isOneBackup: boolean;
+      readonly notes: readonly string[];
+    };
 
 const ALLOW_TORN = 'accept that with --allow-torn (CIRCLET_ALLOW_TORN=true)';
 const ONLY_REJOINS = `the node can rejoin a running cluster, but creates none, because the backups of single nodes may hold half a transaction. To create a cluster, empty the data directory, and name a cluster backup, or ${ALLOW_TORN}`;
@@ -81,7 +88,7 @@ export async function planRestore(request: RestoreRequest): Promise<RestorePlan>
   const notes =
     only?.isDegraded === true ? [`the backup is degraded. ${degradedGuarantee(only.missing)}`] : [];
   if (isTorn) notes.push('transactions that ran while these backups were made may be half applied');
-  return { kind: 'cluster', parts, notes };
+  return { kind: 'cluster', parts, isOneBackup: only !== undefined, notes };
 }
 
 /** For an unattended restore of a cluster backup, returns the later backups with this node's cluster name and key. */
@@ -157,6 +164,13 @@ async function planNewest(catalog: Catalog, request: RestoreRequest): Promise<Re
       `a newer backup is unreadable, so the node can only rejoin a running cluster: ${newer.error.message}`,
     );
   if (!request.allowTorn && wouldTear(newest, ofGeneration, founders)) notes.push(ONLY_REJOINS);
+  const isCovered = clusterBackupsIn(ofGeneration).some(
+    (each) => isRestorable(each) && each.parts.includes(newest),
+  );
+  if (ifAny && manifest.damaged > 0 && !isCovered)
+    notes.push(
+      'the node can rejoin a running cluster, but creates none, because the backup lacks corrupt rows. To create a cluster, empty the data directory, and name a backup',
+    );
   const isGuess = notes.length > 0;
   // If all nodes come here, the founders must not start a cluster on their share of the keys. For a backup that a node
   // made alone the members are a guess, which may overrule only a restore that nobody watches.

@@ -1,9 +1,9 @@
 import { crc32 } from 'node:zlib';
 import type { SliceSize } from '../core/background/job.ts';
-import { piecesOf } from '../core/backup/pieces.ts';
+import { type Piece, piecesOf } from '../core/backup/pieces.ts';
 import type { Snapshot } from '../core/backup/snapshot.ts';
 import { hasServedTransactions } from '../core/backup/transaction-record.ts';
-import type { Store, Table } from '../core/store/store.ts';
+import type { Store } from '../core/store/store.ts';
 import {
   FORMAT,
   FORMAT_WITH_HOLDS,
@@ -27,8 +27,8 @@ export interface BackupOptions {
   readonly folder: string;
   readonly origin: Pick<Manifest, 'cluster' | 'clusterMark' | 'founding' | 'replicas' | 'node' | 'epoch'>;
   readonly begun: Date;
-  /** Called for each piece, with the table that is being scanned and the number of rows and hints read so far. */
-  readonly progress: (table: Table, entries: number) => void;
+  /** Called for each piece, with the number of rows and hints read so far. */
+  readonly progress: (piece: Piece, entries: number) => void;
   /** Called right after the last piece has been read. Returns the cluster backup that this one is a part of. */
   readonly onAllRead: () => Manifest['partOf'];
   /** Resolves when the next piece may be read, or when `signal` aborts. */
@@ -58,7 +58,7 @@ export async function writeBackup(options: BackupOptions): Promise<Manifest> {
       copied[piece.table] += piece.entries;
       copied.damaged += piece.damaged;
       copied.bytes += HEADER_BYTES + piece.encoded.length;
-      progress(piece.scanning, copied.rows + copied.hints);
+      progress(piece, copied.rows + copied.hints);
       yield headerOf(piece.encoded);
       yield piece.encoded;
     }

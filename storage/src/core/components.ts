@@ -186,7 +186,7 @@ export class Components {
       isAlive,
       random: changeRandom,
     });
-    this.refillServer = new RefillServer({ name, store, pruner, runner });
+    this.refillServer = new RefillServer({ name, store, replicas, pruner, runner });
   }
 
   get trees(): Trees | undefined {
@@ -314,6 +314,7 @@ export class Components {
       refused: () => this.antiEntropy.catchUp.onSkipped(),
       delivered: (merged) => this.antiEntropy.sendBack(merged),
       suspect: (at, { monoMs }) => repairer.onCorruptRow(at.prefix, monoMs),
+      foundCorrupt: (at) => repairer.onCorruptRow(at.prefix, cycle.now.monoMs),
     };
   }
 
@@ -325,6 +326,14 @@ export class Components {
     for (const entry of rows.entries)
       if (isSuspect(entry)) this.repairer.onCorruptRow(entry.at.prefix, cycle.now.monoMs);
     return { rows: rows.entries.length, bytes: valueBytes(rows.entries) };
+  }
+
+  /** The host copies a backup between cycles, so what it has found waits for the next tick. */
+  repairBackupSuspects(): void {
+    for (const { table, prefix } of this.options.backups?.takeSuspects() ?? []) {
+      if (table === 'rows') this.repairer.onCorruptRow(prefix, this.cycle.now.monoMs);
+      else this.hints?.dropCorruptAt(prefix);
+    }
   }
 
   pollMarks(): void {

@@ -116,7 +116,10 @@ export const JOBS: Readonly<Record<JobName, Job>> = {
     isDue: ({ readiness, pruner }) => readiness.ready && pruner.isRunning,
     run: ({ pruner, replicas }, _cycle, size) => {
       const before = replicas.mutations;
-      const work = pruner.runSlice(size, (at, value) => replicas.pruneIfDue(at, value));
+      const work = pruner.runSlice(size, (entries) => {
+        replicas.repairCorrupt(entries);
+        for (const entry of entries) if (entry.kind === 'found') replicas.pruneIfDue(entry.at, entry.value);
+      });
       return work && { ...work, rowsWritten: replicas.mutations - before };
     },
     progress: (node) => node.pruner.progress,
@@ -132,7 +135,7 @@ export const JOBS: Readonly<Record<JobName, Job>> = {
   key_count: {
     rows: 'in order',
     isDue: (node) => node.readiness.ready && node.usage?.recounted !== undefined,
-    run: (node, _cycle, size) => node.usage?.countNext(size),
+    run: (node, _cycle, size) => node.usage?.countNext(size, node.replicas.repairCorrupt),
     progress: (node) => node.usage?.recounted,
   },
   backup: {

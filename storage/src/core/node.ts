@@ -276,6 +276,7 @@ export class StorageNode implements Machine<StorageEvent, StorageEffect>, Cycle 
       this.components;
     this.components.hints?.tick(this.now.monoMs);
     if (readiness.ready) {
+      this.components.repairBackupSuspects();
       handoff.offerAll(this, gossip.isAlive);
       antiEntropy.tick(this, gossip.isAlive);
       scrubber.tick(this);

@@ -1,3 +1,4 @@
+import { COVERED_BY_OTHER_PARTS } from '@circlet/shared/api/backup-gaps.ts';
 import type { ClusterBackup } from '@circlet/shared/api/backups.ts';
 import { fileErrorText } from '@circlet/shared/io/file-errors.ts';
 import { degradedGuarantee } from '@circlet/shared/protocol/operator-node/backup.ts';
@@ -16,19 +17,25 @@ import {
   uniqueNameOf,
 } from '@circlet/storage/backup/find-backup.ts';
 import { shortIdOf } from '@circlet/storage/backup/names.ts';
-import { bytesIn, type NodeBackup, readBackups } from '@circlet/storage/backup/read-backup.ts';
+import {
+  bytesIn,
+  corruptRowsIn,
+  gapsIn,
+  type NodeBackup,
+  readBackups,
+} from '@circlet/storage/backup/read-backup.ts';
 import { decodeRow, stateOf } from '@circlet/storage/core/store/row.ts';
 import { EXIT } from '../../output/exit-codes.ts';
 import { Failure, usageFailure } from '../../output/failure.ts';
 import { formatBytes, printable } from '../../output/human.ts';
 import { showLine } from '../../output/progress-display.ts';
 import { sayWarning } from '../../output/terminal.ts';
-import type { Maker, SingleBackup } from '../tables.ts';
+import type { Maker, SingleBackup, WithGaps } from '../tables.ts';
 
 /** Lists and verifies backups where they are stored, without a cluster. */
 
 export interface Stored {
-  readonly backups: readonly (ClusterBackup & Maker)[];
+  readonly backups: readonly (ClusterBackup & Maker & WithGaps)[];
   /** The backups of nodes that are no part of a cluster backup that can be restored. */
   readonly singleBackups: readonly SingleBackup[];
 }
@@ -52,15 +59,17 @@ export async function listAt(location: string): Promise<Stored> {
       nodes: each.nodes,
       missing: [...each.missing],
       bytes: each.bytes,
+      corruptRows: corruptRowsIn(each.parts) || undefined,
       cluster: each.cluster,
       founding: shortIdOf(each.generation),
       restoredFrom: restoredFrom(each.generation, all),
     })),
     singleBackups: all
       .filter((each) => !parts.has(each))
-      .map(({ folder, generation, manifest: { bytes, cluster } }) => ({
+      .map(({ folder, generation, manifest: { bytes, damaged, cluster } }) => ({
         name: folder,
         bytes,
+        corruptRows: damaged || undefined,
         cluster,
         founding: generation === undefined ? null : shortIdOf(generation),
         restoredFrom: restoredFrom(generation, all),
@@ -68,7 +77,7 @@ export async function listAt(location: string): Promise<Stored> {
   };
 }
 
-export interface Verified {
+export interface Verified extends WithGaps {
   readonly kind: 'node' | 'cluster';
   readonly nodes: readonly string[];
   readonly degraded?: true;
@@ -97,6 +106,7 @@ export async function verify(location: string): Promise<Verified> {
     ...(areTorn(parts) && { torn: true }),
     rows,
     bytes: bytesIn(parts),
+    corruptRows: corruptRowsIn(parts) || undefined,
   };
 }
 
@@ -105,6 +115,9 @@ export async function backupAt(location: string): Promise<Exclude<Found, { kind:
   if (found.kind === 'cluster' && found.isDegraded)
     sayWarning(`the backup is degraded. ${degradedGuarantee(found.missing)}`);
   if (areTorn(found.parts)) sayWarning('the backup may hold half a transaction.');
+  const gaps = gapsIn(found.parts);
+  if (gaps !== undefined)
+    sayWarning(printable(found.kind === 'cluster' ? `${gaps}. ${COVERED_BY_OTHER_PARTS}` : `${gaps}.`));
   return found;
 }
 

@@ -10,6 +10,15 @@ import { EXIT } from '../../output/exit-codes.ts';
 /** Each was written by the release of that commit. */
 const released = (commit: string) => join(import.meta.dirname, '../../../../storage/testing/backups', commit);
 const folder = temporaryFolder();
+const TIME = '2026-12-17T060000Z';
+
+function withCorruptRows(location: string, node: string, damaged: number, partOf?: object): string {
+  const copy = join(folder, location, `${node}-${TIME}`);
+  cpSync(released(RELEASE.format6), copy, { recursive: true });
+  const file = join(copy, 'backup.json');
+  writeFileSync(file, JSON.stringify({ ...JSON.parse(readFileSync(file, 'utf8')), node, damaged, partOf }));
+  return copy;
+}
 
 test.each([RELEASE.format5, RELEASE.format6])(
   'export reads the siblings of a key from a backup of release %s',
@@ -64,6 +73,30 @@ test('verify and export refuse a truncated backup by its name, and export writes
     expect(result.stdout.toString()).toBe('');
     expect(result.stderr).toContain(`${copy} is damaged (its length differs from the manifest)`);
   }
+});
+
+test('verify and the listing count the corrupt rows that a backup lacks', async () => {
+  const copy = withCorruptRows('alone', 'a', 2);
+  const verified = await callCli(['backup', 'verify', copy]);
+  expect(verified).toMatchObject({
+    code: EXIT.failure,
+    stderr: 'circlet: the backup lacks 2 rows that were corrupt on a.\n',
+  });
+  expect(verified.stdout.toString()).toContain(`${copy} is incomplete`);
+  const listed = await callCli(['backup', '--from', join(folder, 'alone')]);
+  expect(listed.stdout.toString()).toMatch(/CORRUPT ROWS LEFT OUT\n.* 2\n$/);
+});
+
+test.each([
+  [0, EXIT.ok, /lacks 2 rows that were corrupt on a\. Its other parts have every write/],
+  [1, EXIT.failure, /is incomplete, because the backup lacks 3 rows that were corrupt \(2 on a, 1 on b\);/],
+])('verify judges a cluster backup that lacks corrupt rows of a, and %i of b', async (ofB, code, stderr) => {
+  const partOf = { id: '1', name: TIME, generation: '01', nodes: ['a', 'b', 'c'], replicas: 3 };
+  for (const [node, rows] of Object.entries({ a: 2, b: ofB, c: 0 }))
+    withCorruptRows(`parts-${ofB}`, node, rows, partOf);
+  const verified = await callCli(['backup', 'verify', join(folder, `parts-${ofB}`, TIME)]);
+  expect(verified).toMatchObject({ code, stderr: expect.stringMatching(stderr) });
+  expect(verified.stdout.toString()).not.toContain('intact');
 });
 
 test('backup --from tells foundings apart, lists backups of single nodes, and warns of an unreadable one', async () => {

@@ -96,7 +96,7 @@ export class BackupHandler {
   private stateOf(name: string): Backup {
     const { reachable, lastReport } = this.port.cluster.node(name);
     // The last report of an unreachable pod may be out of date.
-    const backup = reachable ? lastReport?.backup : undefined;
+    const { backup, backupCorruptRows } = (reachable ? lastReport : undefined) ?? {};
     return {
       name,
       status: backup?.status ?? 'unknown',
@@ -105,6 +105,7 @@ export class BackupHandler {
       of: backup?.total ?? 0,
       reason: backup?.reason || null,
       whole: isoTimeOf(backup?.lastCompleteMs),
+      corruptRows: backupCorruptRows,
     };
   }
 }

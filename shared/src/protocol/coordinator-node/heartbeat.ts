@@ -104,6 +104,8 @@ export const heartbeatAck = withTail(
     backlogs: { tag: 199, schema: backlogList },
     /** The same for backlogs that have stopped shrinking, which nobody should wait for. */
     stalledBacklogs: { tag: 200, schema: backlogList },
+    /** The corrupt rows that the node's latest backup has left out, if there are any. */
+    backupCorruptRows: { tag: 201, schema: varint },
   },
 );
 

@@ -279,6 +279,7 @@ export class CatchUp {
       const prefix = missed.take();
       prefixes.push(prefix);
       const rows = this.isShared(name, prefix) ? rowsAt(this.store, prefix) : [];
+      this.replicas.repairCorrupt(rows);
       for (const part of partsOfEntries(this.pruner.asPruned(rows))) {
         parts.push(part);
         bytes += partBytes(part);

@@ -3,6 +3,7 @@ import type { Address } from '@circlet/shared/host/machine.ts';
 import type { BackupState, LastBackups } from '@circlet/shared/protocol/operator-node/backup.ts';
 import type { Topology } from '@circlet/shared/ring/topology.ts';
 import type { BackupHold } from './hold.ts';
+import type { Suspect } from './pieces.ts';
 
 /**
  * The core's interface to this node's backups. The host writes them outside the node's cycles
@@ -10,6 +11,8 @@ import type { BackupHold } from './hold.ts';
  */
 export interface Backups {
   readonly state: BackupState;
+  /** The number of corrupt rows that the node's latest backup has left out. */
+  readonly corruptRows: number;
   /** The newest cluster backups of this generation. Undefined until the host has looked. */
   readonly last: LastBackups | undefined;
   /**
@@ -26,6 +29,8 @@ export interface Backups {
   tick(topology: Topology): void;
   /** Starts a backup, unless one is already running. It is a part of `group` only if the hold lasts to its end. */
   begin(topology: Topology, group?: BackupGroup): void;
+  /** Returns what the copy has found in need of repair since the last call. */
+  takeSuspects(): readonly Suspect[];
   /** Looks for cluster backups, and ends in the event `backupsListed`. */
   list(to: Address, id: number): void;
 }

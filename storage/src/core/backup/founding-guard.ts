@@ -24,7 +24,7 @@ export function obstacleToFounding(
 ): string | undefined {
   const restored = roster.filter((disk) => disk.startsWith(RESTORED_DISK)).length;
   if (store.readMeta(ONLY_TO_REJOIN) !== undefined)
-    return `this node was restored from its own backup, but the initial members alone lack the keys of other nodes, --replicas differs from the backup's N, transactions could be torn, or the location has backups that are unreadable or of another incarnation: empty all disks, and ${RESTORE}`;
+    return `this node was restored from its own backup, but the initial members alone lack the keys of other nodes, --replicas differs from the backup's N, transactions could be torn, the backup lacks corrupt rows, or the location has backups that are unreadable or of another incarnation: empty all disks, and ${RESTORE}`;
   if (restored < roster.length && originOf(store)?.epoch === BEFORE_ALL_ROUNDS)
     return 'this node has its share of a cluster backup, but another initial member has not: empty its disk, and restore it too';
   if (mixesGenerations(store, roster))

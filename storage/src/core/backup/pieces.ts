@@ -11,6 +11,7 @@ import type { SliceSize } from '../background/job.ts';
 import { Pruner } from '../reaping/pruner.ts';
 import { lastRound } from '../reaping/round-record.ts';
 import { NO_HINT_FIELDS } from '../replica/replica.ts';
+import { isSuspect } from '../scrub/scrub.ts';
 import { decodeRow, encodeRow, type Row, stateFields, stateOf } from '../store/row.ts';
 import { idsInMask } from '@circlet/shared/causality/single-attempt-mask.ts';
 import { cursorAfter, type Entry, type Locator, type Store, type Table } from '../store/store.ts';
@@ -29,8 +30,9 @@ import type { CopyStart, Snapshot } from './snapshot.ts';
 export interface Piece {
   readonly table: Table;
   readonly entries: number;
-  /** The number of corrupt rows that were skipped. The other owners have copies of them. */
+  /** The number of corrupt rows that were left out. */
   readonly damaged: number;
+  readonly suspects: readonly Suspect[];
   readonly hasIntent: boolean;
   /** One of those intents is the hold of a group. */
   readonly hasHold: boolean;
@@ -41,6 +43,15 @@ export interface Piece {
   /** Whether the next piece needs a scan of the store. */
   readonly isLastOfSlice: boolean;
   readonly encoded: Uint8Array;
+}
+
+/**
+ * The ring position of an entry that would spoil the next backup too. Either it is corrupt, or it is an atomic row whose
+ * repair has not ended, which leaves a gap in a snapshot.
+ */
+export interface Suspect {
+  readonly table: Table;
+  readonly prefix: number;
 }
 
 const TABLES: readonly Table[] = ['hints', 'rows'];
@@ -79,6 +90,7 @@ export function* piecesOf(
     return {
       table,
       ...counts,
+      suspects: all.filter(needsRepair).map(({ at }) => ({ table, prefix: at.prefix })),
       hasIntent: held.length > 0,
       hasHold: held.some(({ value }) => stateOf(decodeRow(value)).siblings.some(hasHold)),
       intendsWrite: held.some(({ value }) => rowIntendsWrite(decodeRow(value))),
@@ -109,6 +121,10 @@ export function* piecesOf(
       isAll = part.isAll;
     }
   }
+}
+
+function needsRepair(entry: Entry): boolean {
+  return entry.kind === 'corrupt' || (isAtomicKey(entry.at.key) && isSuspect(entry));
 }
 
 function holdsIntent(key: Uint8Array, value: Uint8Array): boolean {

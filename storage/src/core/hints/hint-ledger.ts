@@ -327,6 +327,12 @@ export class HintLedger {
     return lost;
   }
 
+  /** Deletes the corrupt hints at a ring position now, because the scan may take an hour to get there. */
+  dropCorruptAt(prefix: number): void {
+    for (const { kind, at } of this.store.scan('hints', justBefore(prefix), this.held, prefix + 1))
+      if (kind === 'corrupt') this.dropCorrupt(at);
+  }
+
   private dropCorrupt(at: Locator): void {
     if (this.store.readOnly) return;
     this.store.delete('hints', at);

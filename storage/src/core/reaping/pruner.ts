@@ -155,14 +155,14 @@ export class Pruner {
     return this.isDone ? undefined : shareUpTo(this.cursor);
   }
 
-  /** Runs one slice of the background pass. `settle` prunes a stored row if necessary. */
-  runSlice({ rows, bytes }: SliceSize, settle: (at: Locator, value: Uint8Array) => void): Work | undefined {
+  /** Runs one slice of the background pass. `settle` prunes the stored rows if necessary. */
+  runSlice({ rows, bytes }: SliceSize, settle: (entries: readonly Entry[]) => void): Work | undefined {
     if (!this.isRunning) return undefined;
     const found = this.store.scanWithin('rows', this.cursor, { entries: rows, bytes });
     const { entries, isAll } = found;
     const last = cursorAfter(found);
     this.cursor = last ?? this.cursor;
-    for (const entry of entries) if (entry.kind === 'found') settle(entry.at, entry.value);
+    settle(entries);
     this.unsavedRows += entries.length;
     if (last !== undefined && this.unsavedRows >= SAVE_EVERY_ROWS) this.saveProgress(last.prefix);
     if (isAll) {

@@ -19,14 +19,16 @@ import type { Slice, Runner } from '../background/runner.ts';
 import { groupByPosition, partsOfEntries, scanRange } from '../transfer/positions.ts';
 import type { Trees } from '../anti-entropy/trees.ts';
 import { paginate, partBytes } from '../transfer/state-parts.ts';
-import { type Store, valueBytes } from '../store/store.ts';
+import { type Entry, type Store, valueBytes } from '../store/store.ts';
 import { type Cycle, toPeer } from '../effects.ts';
 import type { Pruner } from '../reaping/pruner.ts';
+import type { Replicas } from '../replica/replicas.ts';
 import { VnodeQueue } from './vnode-queue.ts';
 
 export interface RefillServerOptions {
   readonly name: string;
   readonly store: Store;
+  readonly replicas: Replicas;
   readonly pruner: Pruner;
   readonly runner: Runner;
 }
@@ -47,10 +49,10 @@ export class RefillServer {
 
   /** Throws {@link DecodeError} before changing anything. */
   onRequest(cycle: Cycle, from: string, request: RefillRequest): void {
-    const { name, store, pruner } = this.options;
+    const { name, store, replicas, pruner } = this.options;
     const { ring, trees, requests } = must(this.current, 'only a member serves refills');
     validate(ring, name, from, request);
-    const source = { store, pruner, trees, vnodes: ring.vnodes };
+    const source = { store, pruner, trees, vnodes: ring.vnodes, onScanned: replicas.repairCorrupt };
     const respond: Slice = (later, size) => {
       if (!this.answered.add(from, request.id)) return undefined;
       const { pages, work } = refillPages(source, request, request.refillLeaves?.leaves ?? [], size);
@@ -75,11 +77,12 @@ interface RefillSource {
   readonly pruner: Pruner;
   readonly trees: Trees;
   readonly vnodes: number;
+  readonly onScanned?: (entries: readonly Entry[]) => void;
 }
 
 /** Returns the rows that the requester lacks, from the start of the key range up to about `size`. */
 export function refillPages(
-  { store, pruner, trees, vnodes }: RefillSource,
+  { store, pruner, trees, vnodes, onScanned }: RefillSource,
   { id, vnode, first, end, rows, parts }: RefillRequest,
   leaves: readonly string[],
   size: SliceSize,
@@ -99,6 +102,7 @@ export function refillPages(
     ({ reached } = range);
     for (const position of range.positions) {
       const { prefix, entries: stored } = position;
+      onScanned?.(stored);
       read.rows += stored.length;
       read.bytes += valueBytes(stored);
       if (bytes > size.bytes) {

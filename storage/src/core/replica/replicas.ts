@@ -53,6 +53,8 @@ export interface RowObserver {
   delivered(merged: readonly MergedEntry[]): void;
   /** The row is corrupt, or replaces a corrupt row and is not repaired yet. */
   suspect(at: Locator, now: Now): void;
+  /** A lookup or a scan has come across a corrupt row. */
+  foundCorrupt(at: Locator): void;
 }
 
 /** Where a key is stored, and this node's role for it. */
@@ -293,8 +295,14 @@ export class Replicas {
   /** Loads what is stored for a key, first pruning the row if the last reap round requires it. */
   find(table: Table, at: Locator): StoredRow {
     const row = this.toStoredRow(this.store.get(table, at));
+    if (table === 'rows' && row === 'corrupt') this.rows?.foundCorrupt(at);
     return table === 'rows' && isRow(row) ? this.pruned(at, row) : row;
   }
+
+  /** Hands the corrupt ones among scanned rows to the repair. The scrub may take days to reach them. */
+  readonly repairCorrupt = (entries: readonly Entry[]): void => {
+    for (const { kind, at } of entries) if (kind === 'corrupt') this.rows?.foundCorrupt(at);
+  };
 
   private toStoredRow(lookup: Lookup): StoredRow {
     if (lookup.kind === 'absent') return undefined;

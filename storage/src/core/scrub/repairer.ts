@@ -2,7 +2,7 @@ import { rangeOf } from '@circlet/shared/merkle/range.ts';
 import type { MessageOf } from '@circlet/shared/protocol/message.ts';
 import type { Ring } from '@circlet/shared/ring/topology.ts';
 import type { AntiEntropyOptions, ExchangeObserver } from '../anti-entropy/anti-entropy.ts';
-import { type Cycle, toPeer } from '../effects.ts';
+import { type Cycle, log, toPeer } from '../effects.ts';
 import { IN_FLIGHT_MS_MAX } from '../replica/replica.ts';
 import type { Replicas } from '../replica/replicas.ts';
 import { rowsAt } from '../transfer/positions.ts';
@@ -24,6 +24,8 @@ export class Repairer implements ExchangeObserver {
   private readonly repairs = new Map<number, Repair>();
   private readonly requester: Requester<Fetch & { readonly repair: Repair }>;
   private ring: Ring | undefined;
+  /** A repair has been scheduled since the last tick. Only a read raises the alarm by itself. */
+  private isAlarmDue = false;
 
   constructor(
     options: AntiEntropyOptions,
@@ -69,6 +71,7 @@ export class Repairer implements ExchangeObserver {
   /** Schedules the repair of a row. If too many are pending, the next pass of the scrub finds the row again. */
   onCorruptRow(prefix: number, nowMs: number): void {
     if (this.repairs.has(prefix) || this.repairs.size >= REPAIRS_MAX) return;
+    this.isAlarmDue = true;
     this.repairs.set(prefix, {
       prefix,
       lostMs: undefined,
@@ -87,6 +90,8 @@ export class Repairer implements ExchangeObserver {
   /** Runs once a second while the node is ready. */
   tick(cycle: Cycle): void {
     const { ring, options } = this;
+    if (this.isAlarmDue) cycle.effects.push(log('alarm', 'row_suspect', { table: 'rows' }));
+    this.isAlarmDue = false;
     if (ring === undefined || options.repair === undefined) return;
     const isDue = ({ waiting, roundMs }: Repair) => waiting.size === 0 && roundMs <= cycle.now.monoMs;
     const due = options.store.readOnly

@@ -14,6 +14,7 @@ import type { Cycle } from '../effects.ts';
 import { decodeRow, type Row } from '../store/row.ts';
 import {
   cursorAfter,
+  type Entry,
   type Locator,
   type ScanResult,
   shareUpTo,
@@ -137,9 +138,10 @@ export class Usage {
     };
   }
 
-  countNext({ rows, bytes }: SliceSize): Work | undefined {
+  countNext({ rows, bytes }: SliceSize, onScanned?: (entries: readonly Entry[]) => void): Work | undefined {
     if (this.progress.kind !== 'counting') return undefined;
     const scanned = this.store.scanWithin('rows', this.progress.cursor, { entries: rows, bytes });
+    onScanned?.(scanned.entries);
     this.count(scanned, false);
     return { rows: scanned.entries.length, bytes: valueBytes(scanned.entries) };
   }
