@@ -30,6 +30,8 @@ interface Source {
   ): Promise<number>;
   /** The number of values that were left out because they have expired since the backup. */
   expired?(): number;
+  /** The source is known to lack rows, and has said so. */
+  readonly hasGaps?: boolean;
 }
 
 interface Options extends PagesOptions {
@@ -113,6 +115,7 @@ async function backupSource(
   return {
     catalog: async () => backup.catalog(),
     expired: () => backup.expired(),
+    hasGaps: backup.hasGaps,
     async keys(bucket, isAtomic, write) {
       let count = 0;
       for (const object of backup.objects(bucket, isAtomic)) {
@@ -193,7 +196,7 @@ async function exportAll(
   const [missingOrdinary, missingAtomic] = await writeAll().finally(() => display?.stop());
 
   const missing = Math.max(missingOrdinary, missingAtomic);
-  const code = missing === 0 && partial > 0 ? EXIT.failure : exitFor(missing);
+  const code = missing === 0 && (partial > 0 || source.hasGaps === true) ? EXIT.failure : exitFor(missing);
   if (missingAtomic > missingOrdinary && options.atomic === undefined)
     say(`Atomic keys need a majority of their owners. ${WITHOUT_ATOMIC}`);
   if (partial > 0) {

@@ -39,12 +39,14 @@ import { Failure, fileFailure } from '../../output/failure.ts';
 import { sayWarning } from '../../output/terminal.ts';
 import type { Catalog } from '../../support/catalog.ts';
 import { removedAtEnd } from '../../support/temporary.ts';
-import { backupAt, withProgress } from './inspect.ts';
+import { backupAt, hasGaps, withProgress } from './inspect.ts';
 
 type KeyedObject = Pick<KeyPage['objects'][number], 'key' | 'siblings' | 'omitted' | 'revision'>;
 type Shown = Pick<KeyedObject, 'siblings' | 'revision'>;
 
 export interface BackedUpBuckets {
+  /** The backup has left out corrupt rows, and no other part makes up for them. They may belong to any bucket. */
+  readonly hasGaps: boolean;
   catalog(): Catalog;
   /** Returns the keys of one kind as a read would show them, in the order of a listing. */
   objects(bucket: string, isAtomic: boolean): Iterable<KeyedObject>;
@@ -64,7 +66,8 @@ export async function openBuckets(
   isAsOfBackup: boolean,
   scratch: DisposableStack,
 ): Promise<BackedUpBuckets> {
-  const { kind, parts } = await backupAt(location);
+  const backup = await backupAt(location);
+  const { kind, parts } = backup;
   if (kind === 'node')
     sayWarning(
       `this is a backup of ${parts[0].manifest.node} alone, so it lacks the keys that only other nodes had.`,
@@ -85,6 +88,7 @@ export async function openBuckets(
   const begunMs = Math.min(...parts.map(({ manifest }) => Date.parse(manifest.begun)));
   let expired = 0;
   return {
+    hasGaps: hasGaps(backup),
     expired: () => expired,
     catalog: () => ({
       withData: bucketsIn(store),

@@ -121,6 +121,10 @@ export async function backupAt(location: string): Promise<Exclude<Found, { kind:
   return found;
 }
 
+/** `backupAt` returns a cluster backup only if its parts make up for each other's corrupt rows. */
+export const hasGaps = ({ kind, parts }: Exclude<Found, { kind: 'repository' }>): boolean =>
+  kind === 'node' && corruptRowsIn(parts) > 0;
+
 export async function withProgress<T>(
   parts: readonly NodeBackup[],
   read: (progress: (bytesRead: number) => void) => Promise<T>,

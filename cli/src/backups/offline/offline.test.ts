@@ -87,17 +87,30 @@ test('verify and the listing count the corrupt rows that a backup lacks', async 
   expect(listed.stdout.toString()).toMatch(/CORRUPT ROWS LEFT OUT\n.* 2\n$/);
 });
 
+test('export writes the keys of a backup that lacks corrupt rows, and fails with their number', async () => {
+  const copy = withCorruptRows('exported', 'a', 2);
+  const { code, stdout, stderr } = await callCli(['export', 'carts', '--from-backup', copy]);
+  expect(code).toBe(EXIT.failure);
+  expect(stderr).toContain('the backup lacks 2 rows that were corrupt on a.');
+  expect(stdout.toString()).toContain('"key":"siblings"');
+});
+
 test.each([
   [0, EXIT.ok, /lacks 2 rows that were corrupt on a\. Its other parts have every write/],
   [1, EXIT.failure, /is incomplete, because the backup lacks 3 rows that were corrupt \(2 on a, 1 on b\);/],
-])('verify judges a cluster backup that lacks corrupt rows of a, and %i of b', async (ofB, code, stderr) => {
-  const partOf = { id: '1', name: TIME, generation: '01', nodes: ['a', 'b', 'c'], replicas: 3 };
-  for (const [node, rows] of Object.entries({ a: 2, b: ofB, c: 0 }))
-    withCorruptRows(`parts-${ofB}`, node, rows, partOf);
-  const verified = await callCli(['backup', 'verify', join(folder, `parts-${ofB}`, TIME)]);
-  expect(verified).toMatchObject({ code, stderr: expect.stringMatching(stderr) });
-  expect(verified.stdout.toString()).not.toContain('intact');
-});
+])(
+  'verify and export judge a cluster backup that lacks corrupt rows of a, and %i of b',
+  async (ofB, code, stderr) => {
+    const partOf = { id: '1', name: TIME, generation: '01', nodes: ['a', 'b', 'c'], replicas: 3 };
+    for (const [node, rows] of Object.entries({ a: 2, b: ofB, c: 0 }))
+      withCorruptRows(`parts-${ofB}`, node, rows, partOf);
+    const verified = await callCli(['backup', 'verify', join(folder, `parts-${ofB}`, TIME)]);
+    expect(verified).toMatchObject({ code, stderr: expect.stringMatching(stderr) });
+    expect(verified.stdout.toString()).not.toContain('intact');
+    const exported = await callCli(['export', 'carts', '--from-backup', join(folder, `parts-${ofB}`, TIME)]);
+    expect(exported).toMatchObject({ code, stderr: expect.stringMatching(stderr) });
+  },
+);
 
 test('backup --from tells foundings apart, lists backups of single nodes, and warns of an unreadable one', async () => {
   const location = join(folder, 'shared');
