@@ -13,6 +13,7 @@ import { type ApiOptions, serveAdmin, serveApi } from '@circlet/coordinator/serv
 import { DEFAULT_ENGINE } from '@circlet/storage/engines/data-directory.ts';
 import type { OpenEngine } from '@circlet/storage/engines/engine.ts';
 import { memoryEngine } from '@circlet/storage/engines/memory.ts';
+import { makeStorePrivate } from '@circlet/storage/engines/private-files.ts';
 import { isHealthy } from '@circlet/otel/health-server.ts';
 import { EventLog } from '@circlet/shared/diagnostics/event-log.ts';
 import { EmbeddedReplica } from './embedded-replica.ts';
@@ -215,7 +216,9 @@ async function enginesIn(dataDir: string | undefined): Promise<(name: string) =>
   return (name) => (log) => {
     const open = () => engine.forNode({ dataDir: join(dataDir, name), cacheKiB: 32 * 1024 })(log);
     const path = join(dataDir, name, DEFAULT_ENGINE.files.name);
-    return openDespiteDamage({ ...DEFAULT_ENGINE, ...engine }, path, open, log);
+    const opened = openDespiteDamage({ ...DEFAULT_ENGINE, ...engine }, path, open, log);
+    makeStorePrivate(join(dataDir, name), log);
+    return opened;
   };
 }
 

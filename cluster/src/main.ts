@@ -2,13 +2,9 @@ import { rmSync } from 'node:fs';
 import { resolve } from 'node:path';
 import { Command } from 'commander';
 import { refuseRepeatedSelectors } from '@circlet/shared/api/repeated-options.ts';
-import {
-  fileErrorText,
-  makeDirectory,
-  UnwritableError,
-  whyUnwritable,
-} from '@circlet/shared/io/file-errors.ts';
+import { fileErrorText } from '@circlet/shared/io/file-errors.ts';
 import { type Command as ControlCommand, isUp, sendControl, serveControl } from './control.ts';
+import { prepareDataDirectory } from './data-directory.ts';
 import { untilJoinable } from './joinable.ts';
 import { planLayout, PortTaken } from './layout.ts';
 import { findNatsServer, NATS_SERVER_MISSING } from './nats-server.ts';
@@ -39,9 +35,7 @@ async function up(options: UpOptions, parsed: Command): Promise<void> {
   if (natsServer === undefined) throw new Error(NATS_SERVER_MISSING);
   for (const warning of environmentWarnings(process.env)) warn(warning);
   const dataDir = resolve(options.data);
-  makeDirectory(dataDir);
-  const why = whyUnwritable(dataDir);
-  if (why !== undefined) throw new UnwritableError(dataDir, why);
+  prepareDataDirectory(dataDir);
   if (await isUp(dataDir))
     throw new Error(`a cluster is already up in ${dataDir}: stop it first, or choose another --data`);
   rmSync(resolve(dataDir, 'cluster.json'), { force: true });

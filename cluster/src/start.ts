@@ -10,6 +10,7 @@ import { stopOnSignal } from '@circlet/shared/io/signals.ts';
 import { sendLastSpans } from '@circlet/otel/traces/tracing.ts';
 import { createLogger, writeLog, terminalDestination } from '@circlet/otel/log.ts';
 import { banner } from './banner.ts';
+import { DEFAULT_DATA_DIR, prepareDataDirectory } from './data-directory.ts';
 import { DevControls } from './dev/controls.ts';
 import { addDevRoutes } from './dev/routes.ts';
 import { startEmbedded } from './embedded.ts';
@@ -26,7 +27,7 @@ const LAST_SPANS_MS = 1_000;
 
 const program = new Command('circlet dev')
   .description('Run a Circlet cluster in this process: three storage nodes and a coordinator')
-  .option('--data <dir>', 'directory for the data', '.circlet')
+  .option('--data <dir>', 'directory for the data', DEFAULT_DATA_DIR)
   .addOption(new Option('--memory', 'keep the data in memory and write nothing to disk').conflicts('data'))
   .addOption(
     new Option(
@@ -104,6 +105,7 @@ async function main(): Promise<void> {
     why,
   ))
     writeLog(logger, ignoredLogEvent(ignored));
+  if (dataDir !== undefined) prepareDataDirectory(dataDir);
   const drill = restore === undefined ? undefined : await import('./drill.ts');
   if (restore !== undefined) await drill?.restoreInto(resolve(data), restore);
   // Tracing starts before the pods, which check only once whether it is enabled.

@@ -29,6 +29,7 @@ import { tuneHeap } from './heap.ts';
 import { ignoredAtStart, topologyWarnings } from './ignored-settings.ts';
 import { storageOptions } from './options.ts';
 import { StoragePod, type StoragePodOptions } from './pod.ts';
+import { createPrivately, makeStorePrivate } from './engines/private-files.ts';
 import { VERSION } from './version.ts';
 import { keepEvents } from './saved-events.ts';
 
@@ -48,6 +49,7 @@ async function main(): Promise<void> {
     );
     return;
   }
+  createPrivately();
   if (process.argv[2] === 'restore') {
     await restore(process.argv.slice(3));
     return;
@@ -191,6 +193,7 @@ async function main(): Promise<void> {
         });
   started = pod;
   // Only now does the process hold the lock on its data directory.
+  if (hasDisk) makeStorePrivate(options.dataDir, log);
   if (hasDisk) keepEvents(events, join(options.dataDir, files.name), log, () => !pod.isStoreMissing);
   const text = `${options.name} started, with version ${VERSION}.`;
   events.record({ atMs: Date.now(), topic: 'start', process: options.name, kind: 'node_started', text });

@@ -32,6 +32,12 @@ test('an output file replaces the earlier one only on commit, and keeps its mode
   expect(readdirSync(folder)).toEqual(['out']);
 });
 
+test('a new output file is private', async () => {
+  const path = join(temporaryFolder(), 'out');
+  await writeOutputFile(path, 'a value');
+  expect(statSync(path).mode & 0o777).toBe(0o600);
+});
+
 test('an output file that is not committed leaves no file and no listener behind', async () => {
   const folder = temporaryFolder();
   const listeners = process.listenerCount('exit');

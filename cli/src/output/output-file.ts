@@ -19,16 +19,19 @@ export interface OutputFile extends AsyncDisposable {
   commit(): Promise<void>;
 }
 
+const PRIVATE = 0o600;
+
 /**
  * Writes to a temporary file beside `path` and renames it on `commit`, so that a failure or a signal leaves an earlier
- * file as it was. It follows symbolic links and keeps the mode of the file that it replaces.
+ * file as it was. It follows symbolic links and keeps the mode of the file that it replaces. A new file is private,
+ * unless `mode` says otherwise.
  */
-export async function openOutputFile(path: string): Promise<OutputFile> {
+export async function openOutputFile(path: string, mode = PRIVATE): Promise<OutputFile> {
   const explained = async <T>(work: Promise<T>): Promise<T> =>
     await work.catch((error: unknown) => {
       throw fileFailure(`write ${path}`, error);
     });
-  const file = await explained(openTarget(path));
+  const file = await explained(openTarget(path, mode));
   return {
     atomic: file.atomic,
     write: async (data) => await explained(file.write(data)),
@@ -37,8 +40,8 @@ export async function openOutputFile(path: string): Promise<OutputFile> {
   };
 }
 
-export async function writeOutputFile(path: string, data: Uint8Array | string): Promise<void> {
-  await using file = await openOutputFile(path);
+export async function writeOutputFile(path: string, data: Uint8Array | string, mode?: number): Promise<void> {
+  await using file = await openOutputFile(path, mode);
   await file.write(data);
   await file.commit();
 }
@@ -47,7 +50,7 @@ export async function writeOutputFile(path: string, data: Uint8Array | string): 
 const DESCRIPTOR = /^\/(?:dev|proc\/\d+)\/fd\/(\d+)$/;
 const LINKS_MAX = 40;
 
-async function openTarget(path: string): Promise<OutputFile> {
+async function openTarget(path: string, mode: number): Promise<OutputFile> {
   let target = path;
   for (let links = 0; links < LINKS_MAX; links++) {
     // The system refuses the name of a directory with the right error.
@@ -57,7 +60,7 @@ async function openTarget(path: string): Promise<OutputFile> {
     if (descriptor === '1') return STDOUT;
     if (descriptor !== undefined) break;
     const found = await lstat(target).catch(unless('ENOENT'));
-    if (found === undefined || found.isFile()) return await openReplacement(target, found);
+    if (found === undefined || found.isFile()) return await openReplacement(target, found, mode);
     if (!found.isSymbolicLink()) break;
     const link = await readlink(target);
     target = isAbsolute(link) ? link : `${dirname(target)}${sep}${link}`;
@@ -79,12 +82,16 @@ export const STDOUT: OutputFile = {
   [Symbol.asyncDispose]: () => Promise.resolve(),
 };
 
-async function openReplacement(target: string, earlier: Stats | undefined): Promise<OutputFile> {
+async function openReplacement(
+  target: string,
+  earlier: Stats | undefined,
+  mode: number,
+): Promise<OutputFile> {
   // A rename would replace a file that the user has made read-only.
   if (earlier !== undefined) await access(target, constants.W_OK);
   const temporary = join(dirname(target), `.circlet-${randomBytes(6).toString('hex')}.tmp`);
   await using opening = new AsyncDisposableStack();
-  opening.use(createTemporary(temporary, earlier === undefined ? 0o666 : 0o600));
+  opening.use(createTemporary(temporary, earlier === undefined ? mode : PRIVATE));
   const handle = opening.use(await open(temporary, 'a'));
   if (earlier !== undefined) await copyPermissions(earlier, handle);
   const opened = opening.move();

@@ -56,7 +56,7 @@ export async function convert(folder: SecretsFolder, cluster: ClusterSecrets): P
       ]),
     ),
   );
-  await writeOutputFile(join(folder.directory, CLUSTER_ID), `${cluster.id}\n`);
+  await writeOutputFile(join(folder.directory, CLUSTER_ID), `${cluster.id}\n`, 0o666);
   warnOfIgnored(folder, cluster, unused, 'unused/');
   if (rest === folder.kustomization) return;
   say(
