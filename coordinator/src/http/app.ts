@@ -27,6 +27,7 @@ import { eventsReply, processesReply } from './cluster/diagnostics.ts';
 import { TrafficHandler } from './cluster/traffic.ts';
 import { ContextTokens } from '../service/context-token.ts';
 import { Cors } from './cors.ts';
+import { refuseForeignPage } from './foreign-pages.ts';
 import { Health, healthReply } from './cluster/health.ts';
 import { type KeySpace, objectKeySpace } from './kv/key-space.ts';
 import { KeyListHandler } from './kv/keys.ts';
@@ -251,7 +252,10 @@ function handlersOf(
     transaction: (request) => transactions.commit(request),
     snapshot: (request) => transactions.snapshot(request),
     getLockHolder: withWait(waits, LOCKS_PREFIX, (request) => getHolder(atomicService, request)),
-    acquireLock: (request) => locks.acquire(request),
+    acquireLock: (request) => {
+      refuseForeignPage(request, options.corsOrigins);
+      return locks.acquire(request);
+    },
     renewLock: (request) => locks.renew(request),
     releaseLock: (request) => locks.release(request),
     watchObjects: (request) => streams.get(request, 'watchObjects'),
