@@ -22,6 +22,7 @@ export class AdminTest implements AdminPort {
     readonly change: TopologyChange;
     readonly planDigest: TopologyDigest | undefined;
   }[] = [];
+  hasClientGone = false;
   readonly backedUp: string[] = [];
   /** What each node responds when it is asked for cluster backups. */
   readonly backupLists = new Map<string, BackupsResponse>();
@@ -45,6 +46,10 @@ export class AdminTest implements AdminPort {
       log: (event) => void this.log.push(event),
     };
     this.app = inProcess(createAdminApp(this.options));
+  }
+
+  hasGone(): Promise<boolean> {
+    return Promise.resolve(this.hasClientGone);
   }
 
   async change(

@@ -144,7 +144,7 @@ export class MemoryPort implements CoordinatorPort {
       names: page,
       next: last === undefined || page.length === names.length ? undefined : order.afterLive(last.key),
       missing: this.missing,
-      unlisted: this.missing,
+      unreadable: this.missing,
     };
   }
 

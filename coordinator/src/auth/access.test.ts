@@ -258,13 +258,12 @@ describe('authentication and authorization', () => {
 
   it('a conditional write needs the read right', async () => {
     const { app } = authenticatedApp();
-    for (const condition of ['if-match', 'if-none-match']) {
-      const headers = { authorization: 'Bearer w', [condition]: '*' };
-      const response = await app.request('http://localhost/v1/kv/carts/1', {
-        method: 'PUT',
-        headers,
-        body: 'v',
-      });
+    for (const [kind, condition] of [
+      ['kv', { 'if-match': '*', 'circlet-context': 'any' }],
+      ['atomic', { 'if-none-match': '*' }],
+    ] as const) {
+      const headers = { authorization: 'Bearer w', ...condition };
+      const response = await app.request(`/v1/${kind}/carts/1`, { method: 'PUT', headers, body: 'v' });
       expect(response.status).toBe(403);
     }
   });

@@ -25,7 +25,8 @@ export interface Quorum {
  * What a read does if so many owners are down that R cannot be met (rules 7 and 44).
  *
  * - `fail`: the client has named R or asked for a strict quorum.
- * - `degrade`: it returns a value that the reachable replicas have, but never "not found". This is the default.
+ * - `degrade`: if R nodes answer, empty fallbacks included, it returns a value that they have, but never "not found".
+ *   This is the default.
  * - `proceed`: it returns whatever they have, even nothing, so that a write can go on.
  */
 export type WithoutOwners = 'fail' | 'degrade' | 'proceed';
@@ -51,12 +52,11 @@ export interface NewWrite {
   readonly body: Uint8Array;
 }
 
-/**
- * `If-None-Match: *` or `If-Match`. It is checked against a preceding read, so it is not an atomic
- * compare-and-set.
- */
-export type Condition =
-  { readonly kind: 'absent' } | { readonly kind: 'matches'; readonly etags: readonly string[] };
+/** `If-Match`. On an ordinary key it comes with a context, and is checked against a preceding read (rule 17). */
+export interface Condition {
+  readonly kind: 'matches';
+  readonly etags: readonly string[];
+}
 
 /** The kinds of put and delete. Each has one function in `kinds/`, and so has a touch. */
 export type WriteKind =
@@ -64,11 +64,11 @@ export type WriteKind =
   | { readonly kind: 'plain' }
   /** A plain put whose value takes over the key's expiry. */
   | { readonly kind: 'keepTtl' }
-  | { readonly kind: 'conditional'; readonly condition: Condition; readonly mayReplace: () => boolean }
+  | { readonly kind: 'conditional'; readonly condition: Condition }
   /** A delete without a context. */
-  | { readonly kind: 'blindDelete'; readonly condition: Condition | undefined }
+  | { readonly kind: 'blindDelete' }
   /** A put that replaces whatever a read finds. Its write id is never keyed (rule 43). */
-  | ({ readonly kind: 'replace'; readonly condition: Condition | undefined } & Replace)
+  | ({ readonly kind: 'replace' } & Replace)
   /** A write that must get the latest timestamp. It replaces only what its context covers. */
   | { readonly kind: 'lww'; readonly condition: Condition | undefined }
   /** An `lww` put without a context, which also removes the values that it beats (rule 42). */
@@ -162,7 +162,11 @@ export type Failure =
       /** It has waited behind other requests for its key. */
       readonly isKeyBusy?: true;
     }
+  /** The client had gone before the write could start, so nobody receives this (rule 62). */
+  | { readonly code: 'abandoned' }
   | { readonly code: 'internal'; readonly outcome: Outcome | undefined };
+
+export const ABANDONED: Failure = { code: 'abandoned' };
 
 export function contended(outcome: 'none' | undefined): Failure {
   return { code: 'overloaded', outcome, retryAfterMs: 100, isContended: true };

@@ -200,11 +200,12 @@ const put: Omit<WriteRequest, 'id'> = {
   returnValue: false,
 };
 const conditional = (condition: Condition) => ({
-  writeKind: { kind: 'conditional' as const, condition, mayReplace: () => true },
+  writeKind: { kind: 'conditional' as const, condition },
+  context: { history: historyOf([dotOf('a')]), writes: [] },
 });
 const remove = {
   ...put,
-  writeKind: { kind: 'blindDelete' as const, condition: undefined },
+  writeKind: { kind: 'blindDelete' as const },
   write: { ...put.write, deleted: true, body: new Uint8Array(0) },
 };
 
@@ -678,7 +679,7 @@ describe('writes that read first', () => {
   it('only conditional writes and deletes without a context read first', () => {
     for (const [request, reads] of [
       [put, 0],
-      [{ ...put, ...conditional({ kind: 'absent' }) }, 1],
+      [{ ...put, ...conditional({ kind: 'matches', etags: ['*'] }) }, 1],
       [remove, 1],
       [{ ...remove, writeKind: put.writeKind, context: { history: historyOf([dotOf('a')]), writes: [] } }, 0],
     ] as const) {
@@ -715,35 +716,6 @@ describe('writes that read first', () => {
   });
 
   // @rule 17
-  it('a conditional write uses the context of its read, unless the client sent one', () => {
-    const state = stateWith(sibling('Y', 'b'));
-    const read = {
-      content: 'state',
-      digest: 'd'.repeat(16),
-      singleAttempt: '\x01',
-      part: 0,
-      parts: 1,
-    } as const;
-    for (const context of [undefined, { history: historyOf([dotOf('c', 9)]), writes: [] }]) {
-      const rig = Rig.up();
-      const condition = { kind: 'matches' as const, etags: [etagOf(DIGEST_KEY, [idOf('Y')])] };
-      rig.request({ ...put, context, ...conditional(condition), quorum: { ...QUORUM, r: 1 } });
-      const { id } = rig.lastTo('a', 'read');
-      rig.receive('a', {
-        kind: 'readReply',
-        id,
-        role: 'owner',
-        ...read,
-        state: encodeState(state),
-        contextEpoch: 1,
-        hintHolders: [],
-      });
-      const writes = [{ writeId: idOf('Y'), singleAttempt: true }];
-      expect(rig.lastTo('a', 'lead').context).toEqual(
-        context ?? { history: state.history, writes, epoch: 1, generation: TOPOLOGY.generation },
-      );
-    }
-  });
 });
 
 describe('a node that leaves the bus', () => {
@@ -893,12 +865,11 @@ describe('requests lost with a stalled NATS server', () => {
 
 describe('retries of a write that reads first, after a lost response', () => {
   const keyed = { ...put, write: { ...put.write, keyed: true } };
-  const absent = { ...keyed, ...conditional({ kind: 'absent' as const }) };
   const matching = {
     ...keyed,
     ...conditional({ kind: 'matches' as const, etags: ['"what was there before"'] }),
   };
-  const removal = { ...remove, write: { ...remove.write, keyed: true } };
+  const removal = { ...matching, write: { ...remove.write, keyed: true } };
   const own = sibling('X', 'a', 2);
   const tombstone = { ...own, deleted: true, body: new Uint8Array(0) };
   /** The first attempt replaced the write with dot a:1. */
@@ -932,9 +903,8 @@ describe('retries of a write that reads first, after a lost response', () => {
   });
 
   it.each([
-    ['If-None-Match: *', absent, own],
-    ['If-Match', matching, own],
-    ['a delete without context', removal, tombstone],
+    ['a put', matching, own],
+    ['a delete', removal, tombstone],
   ])(
     'a retried write (%s) that finds itself is not led again, and the state read is replicated to W owners',
     (_, request, ownSibling) => {
@@ -956,9 +926,8 @@ describe('retries of a write that reads first, after a lost response', () => {
   );
 
   it.each([
-    ['If-None-Match: *', absent, own],
-    ['If-Match', matching, own],
-    ['a delete without context', removal, tombstone],
+    ['a put', matching, own],
+    ['a delete', removal, tombstone],
   ])(
     'the context of a retried write (%s) covers no sibling that was written since',
     (_, request, ownSibling) => {
@@ -967,28 +936,27 @@ describe('retries of a write that reads first, after a lost response', () => {
         rig.receive(name, { kind: 'mergeReply', id: rig.lastTo(name, 'merge').id });
       expect(rig.responses.get(id)).toMatchObject({
         kind: 'written',
-        context: { history: historyOf(ownSibling.dots) },
+        context: { history: historyOf([dotOf('a'), ...ownSibling.dots]) },
       });
     },
   );
 
   it.each([
-    ['If-None-Match: *', absent],
-    ['If-Match', matching],
-    ['a delete without context', removal],
-  ])('the context of a retried write (%s) that was superseded names only that write', (_, request) => {
+    ['a put', matching],
+    ['a delete', removal],
+  ])('the context of a retried write (%s) that was superseded covers no later write', (_, request) => {
     const { rig, id } = resent(request, { ...after(sibling('Z', 'b')), supersededIds: [idOf('X')] });
     for (const name of ['a', 'b'])
       rig.receive(name, { kind: 'mergeReply', id: rig.lastTo(name, 'merge').id });
     expect(rig.responses.get(id)).toMatchObject({
       kind: 'written',
-      context: { history: historyOf([]), superseded: idOf('X') },
+      context: { history: historyOf([dotOf('a')]), superseded: idOf('X') },
     });
   });
 
   it('a retried write that finds itself extends the context that the client sent', () => {
     const context = { history: historyOf([dotOf('c', 9)]), writes: [] };
-    const { rig, id } = resent({ ...absent, context }, after(own));
+    const { rig, id } = resent({ ...matching, context }, after(own));
     for (const name of ['a', 'b'])
       rig.receive(name, { kind: 'mergeReply', id: rig.lastTo(name, 'merge').id });
     expect(rig.responses.get(id)).toMatchObject({
@@ -997,13 +965,13 @@ describe('retries of a write that reads first, after a lost response', () => {
   });
 
   it('a retried write that finds itself but cannot reach W owners has the outcome unknown', () => {
-    const { rig, id } = resent(absent, after(own));
+    const { rig, id } = resent(matching, after(own));
     rig.advance(5_000);
     expect(rig.responses.get(id)).toMatchObject({ kind: 'failed', failure: { outcome: 'unknown' } });
   });
 
   it('a retried conditional write that finds only another write fails its precondition', () => {
-    for (const request of [absent, matching]) {
+    for (const request of [matching, removal]) {
       const { rig, id } = resent(request, after(sibling('Y', 'b')));
       expect(rig.responses.get(id)).toMatchObject({ failure: { code: 'precondition_failed' } });
       expect(rig.to('a', 'lead')).toEqual([]);
@@ -1042,15 +1010,6 @@ describe('conditions (rule 17)', () => {
         expect(rig.responses.get(id)).toMatchObject({ failure: { code: 'precondition_failed', etag } });
       }
     }
-  });
-
-  it('a conditional delete with a context writes its tombstone even if the key has no value', () => {
-    const rig = Rig.up();
-    const context = { history: historyOf([dotOf('c', 9)]), writes: [] };
-    const id = rig.request({ ...remove, context, ...conditional({ kind: 'absent' }), quorum });
-    replyWith(rig, tombstone);
-    expect(rig.responses.get(id)).toBeUndefined();
-    expect(rig.lastTo('a', 'lead')).toMatchObject({ deleted: true, context });
   });
 });
 

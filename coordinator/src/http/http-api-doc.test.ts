@@ -47,7 +47,9 @@ describe('docs/reference/http-api.md', () => {
 
   it('lists every query parameter there is, and no other', () => {
     const names = rowsBelow('### Quorum parameters').map(([name]) => name);
-    expect(names.toSorted()).toEqual(Object.keys(queryRulesFor(3).object.shape).toSorted());
+    expect(names.toSorted()).toEqual(
+      [...Object.keys(queryRulesFor(3).object.shape), 'returnvalue'].toSorted(),
+    );
   });
 
   it('names every header of ours', () => {

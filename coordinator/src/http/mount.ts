@@ -8,7 +8,7 @@ import { countBodyBytes } from '../node/heap.ts';
 import { HttpRequest, pathOf } from './request.ts';
 import type { Authenticator } from '../auth/authenticator.ts';
 import type { Cors } from './cors.ts';
-import { headerWarning, withWarning } from './kv/warnings.ts';
+import { withWarning } from './kv/warnings.ts';
 import type { ProblemReporter } from './problem-reporter.ts';
 import {
   forMethod,
@@ -22,6 +22,7 @@ import type { HandlerResult } from './problem-response.ts';
 import { isStream, type Reply, toResponse } from './reply.ts';
 import { explainRewrittenTag } from './parse/preconditions.ts';
 import { BodyReader } from './parse/request-body.ts';
+import { refuseIgnored, unknownHeaderWarning } from './parse/ignored.ts';
 import { isBucketPath } from './parse/key-path.ts';
 import { type AnyRoute, OBJECTS_PREFIX, Router, ROUTES } from './routes.ts';
 import type { RecordedFailure } from '../telemetry/recent-failures.ts';
@@ -145,7 +146,9 @@ export function mount<Id extends string>({
     outgoing: ServerResponse,
     matched: AnyRoute<Id> | undefined,
   ): Promise<Reply> => {
-    const handler = matched === undefined ? noRoute : handlers[matched.id];
+    const isWrite = matched !== undefined && matched.method !== 'GET' && matched.isPreview !== true;
+    const own = matched === undefined ? noRoute : handlers[matched.id];
+    const handler = isWrite ? obeyingWhole(own, matched.id) : own;
     const beganMs = nowMs();
     const route = reportedRoute(matched, request.path);
     const traceparent = request.header('traceparent');
@@ -177,7 +180,7 @@ export function mount<Id extends string>({
         ...result,
         problem: forMethod(request.method, explainRewrittenTag(request, result.problem)),
       };
-    result = withWarning(headerWarning(request), result);
+    if (!isWrite) result = withWarning(unknownHeaderWarning(request), result);
     const problem = 'problem' in result ? result.problem : undefined;
     const status = 'problem' in result ? statusOf(result.problem) : result.status;
     const responseBytes = 'problem' in result ? 0 : lengthOf(result.body);
@@ -234,6 +237,13 @@ function problemFrom(error: unknown, { method, traceId }: HttpRequest, reporter:
   const isRead = method === 'GET' || method === 'HEAD';
   reporter.alarm('http_handler_failed', error, traceId);
   return problemOf({ code: 'internal', outcome: undefined }, isRead ? 'get' : 'write');
+}
+
+function obeyingWhole(handler: Handler, routeId: string): Handler {
+  return (request) => {
+    refuseIgnored(request, routeId);
+    return handler(request);
+  };
 }
 
 /** Wraps a handler so that the client is authenticated before anything else is parsed. */

@@ -80,6 +80,11 @@ export class HttpRequest {
     return typeof value === 'string' ? value : undefined;
   }
 
+  /** In lower case. */
+  get headerNames(): readonly string[] {
+    return Object.keys(this.incoming.headers);
+  }
+
   /** Returns the headers whose names start with the prefix, with the prefix removed. */
   headersWithPrefix(prefix: string): [name: string, value: string][] {
     const found: [string, string][] = [];
@@ -106,7 +111,9 @@ export class HttpRequest {
   }
 
   get isDisconnected(): boolean {
-    return this.incoming.socket.destroyed || this.outgoing.destroyed;
+    // Node ends its side as soon as it has read the end of the client's, and destroys the socket only later.
+    const { socket } = this.incoming;
+    return socket.destroyed || socket.writableEnded || this.outgoing.destroyed;
   }
 
   /** Calls the listener when the response has been sent, or the client has disconnected. */

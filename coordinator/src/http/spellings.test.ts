@@ -25,10 +25,21 @@ describe('spellings in a query', () => {
     ['prefix=True&start=0&end=&r=1', { prefix: 'True', start: '0', end: '', r: '1' }],
     ['key=a+b%2B&form=1', { key: 'a b+' }],
     ['form=&key=a+b', { key: 'a b' }],
-    ['form=False&key=a+b', { key: 'a+b' }],
-    ['key=a+form=1', { key: 'a+form=1' }],
+    ['form=False&key=a%2Bb', { key: 'a+b' }],
   ])('the query %s means %j', (query, parameters) => {
     expect(parseQuery(query)).toEqual(parameters);
+  });
+
+  it.each([
+    'kv/b?prefix=New+Y',
+    'atomic/b?form=False&start=a+b',
+    'watch/kv/b?key=a+form=1',
+    'usage?bucket=a+b',
+  ])('the bare plus in %s is refused', async (path) => {
+    expect(JSON.parse((await (await start())(`GET ${path}`)).text)).toMatchObject({
+      status: 400,
+      reason: 'plus',
+    });
   });
 
   it('the refusal of a switch without a value names the values', async () => {

@@ -75,6 +75,8 @@ function predict(
   const sloppy = { ...strict, pw: 0, sloppy: true, levels: { w: 'quorum' as const } };
   const serves = (name: string, despite?: Obstacle) =>
     obstacles.get(name)?.every((each) => each === despite) === true;
+  const answers = (name: string) =>
+    obstacles.get(name)?.every((each) => each === 'disk_full' || each === 'refilling') === true;
   const envOf = (despite?: Obstacle): PlacementEnv => ({
     ring,
     nowMs: 0,
@@ -86,9 +88,10 @@ function predict(
   for (let vnode = 0; vnode < ring.vnodes; vnode++) {
     const preferences = view.preferences(vnode);
     const readers = preferences.owners.filter((name) => serves(name, 'disk_full')).length;
+    const standIns = preferences.fallbacks.filter(answers).length;
     const fails = {
       write: withFallbacks(writers, preferences).verdict(sloppy).kind === 'impossible',
-      read: readers === 0,
+      read: readers === 0 || readers + standIns < strict.r,
       quorumRead: readers < strict.r,
       atomic: votersOf(voters, preferences).verdict(strict).kind === 'impossible',
     };

@@ -6,7 +6,7 @@ import { union } from '@circlet/shared/causality/history.ts';
 import { endOf, plainTtl, SHORTENINGS_MAX } from '@circlet/shared/causality/ttl.ts';
 import { TIMEOUT_MS_MIN } from '@circlet/shared/protocol/limits.ts';
 import type { FullKey } from '@circlet/shared/ring/key.ts';
-import type { Condition, KeptTtl, Quorum, ReadResult } from '../core/client.ts';
+import type { KeptTtl, Quorum, ReadResult } from '../core/client.ts';
 import { classify } from '../core/kinds/classify.ts';
 import { needsOwnersToBeAbsent } from '../core/request/precondition.ts';
 import { fromOwners, withTimeout } from '../core/request/quorum.ts';
@@ -73,9 +73,7 @@ export class ObjectService {
       );
       return await this.get({ ...get, quorum: withTimeout(fromOwners(quorum), leftMs) });
     }
-    return read.isPartial === true && result.kind === 'representation'
-      ? { ...result, isPartial: true }
-      : result;
+    return withPartial(result, read);
   }
 
   /**
@@ -207,7 +205,7 @@ export class ObjectService {
     // The value was deleted before it was read back. A 404 would wrongly suggest that the write did not
     // happen.
     if (status === 404) return { kind: 'done', token, etag, isReplayed };
-    return { ...result, isReplayed, hasSibling };
+    return withPartial({ ...result, isReplayed, hasSibling }, read);
   }
 
   private nowMs(): number | undefined {
@@ -220,6 +218,10 @@ export class ObjectService {
     const problem = problemWithoutClock(this.options.port.cluster, request, need, sloppy ? 'any' : 'owners');
     return { kind: 'failed', problem };
   }
+}
+
+function withPartial(result: ObjectResult, { isPartial }: ReadResult): ObjectResult {
+  return isPartial === true && result.kind === 'representation' ? { ...result, isPartial } : result;
 }
 
 /** `ownersDown` invites a write from an empty value, which an `lww` bucket would keep instead of the unread one. */
@@ -254,7 +256,7 @@ function markerOf(write: ObjectWrite): Marker | undefined {
     idempotency,
   } = write;
   if (idempotency === undefined) return undefined;
-  const etags = condition?.kind === 'matches' ? condition.etags : undefined;
+  const etags = condition?.etags;
   const context = write.clientContext?.token;
   const writeId = keyedWriteId({
     principal,
@@ -272,21 +274,15 @@ function markerOf(write: ObjectWrite): Marker | undefined {
 }
 
 /**
- * Rejects a retryable write that would replace whatever is stored. All attempts of a write must have the same
+ * Rejects a retryable delete that would remove whatever is stored. All attempts of a write must have the same
  * context (rule 1), but this one would read a new context each time. A retry would then replace writes
  * acknowledged since the first attempt, and two such writes, each retried on the other's side of a partition,
  * would replace each other.
  */
-function checkRetryable({ method, condition, idempotency, clientContext, replaces }: ObjectWrite): void {
-  if (replaces === true) return;
-  const replacesAnything = condition === undefined ? method === 'DELETE' : matchesAnything(condition);
-  if (!replacesAnything || idempotency === undefined || clientContext !== undefined) return;
+function checkRetryable({ method, idempotency, clientContext }: ObjectWrite): void {
+  if (method !== 'DELETE' || idempotency === undefined || clientContext !== undefined) return;
   throw invalidParameter(
     'circlet_context',
-    'With an Idempotency-Key, a DELETE or a PUT with "If-Match: *" also needs a Circlet-Context. Read the key and send its context. If the read returns no context, there is nothing to replace.',
+    'With an Idempotency-Key, a DELETE also needs a Circlet-Context. Read the key and send its context. If the read returns no context, there is nothing to delete.',
   );
-}
-
-function matchesAnything(condition: Condition): boolean {
-  return condition.kind === 'matches' && condition.etags.includes('*');
 }

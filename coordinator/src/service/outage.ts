@@ -23,11 +23,17 @@ export function writeOutage(view: ClusterView): Outage | undefined {
   return writable >= need ? busOutage(view) : outageOf(view, need, true);
 }
 
+const FOR_LACK_OF_REPLICAS: ReadonlySet<Problem['code']> = new Set([
+  'quorum_unavailable',
+  'incomplete_listing',
+  'timeout',
+  'not_ready',
+]);
+
 /** Adds the cause to a problem about missing replicas, if the coordinator knows the cause. */
 export function withCause(problem: Problem, view: ClusterView): Problem {
   const { code, reason, need = 0, outcome } = problem;
-  if (reason !== undefined || (code !== 'quorum_unavailable' && code !== 'timeout' && code !== 'not_ready'))
-    return problem;
+  if (reason !== undefined || !FOR_LACK_OF_REPLICAS.has(code)) return problem;
   // Only a write has an outcome.
   const outage = outageOf(view, need, outcome !== undefined);
   if (outage === undefined) return problem;

@@ -62,6 +62,13 @@ export const NOT_READY: Problem = {
   retryAfterMs: 1_000,
 };
 
+/** No client receives this, but the logs show it. */
+export const CLIENT_GONE: Problem = {
+  code: 'bad_request',
+  reason: 'aborted',
+  detail: 'The connection closed before the write began; nothing was written.',
+};
+
 export function statusOf({ code, status }: Problem): number {
   return status ?? PROBLEMS[code].status;
 }
@@ -94,7 +101,10 @@ export function forMethod(method: string | undefined, problem: Problem): Problem
  * Returns the operation reports of a failure that missing or stale replicas caused. They explain no other
  * failure.
  */
-export function reportsOfFailure(code: ProblemCode, reports: Problem['reports']): Pick<Problem, 'reports'> {
+export function reportsOfFailure(
+  code: ProblemCode | Failure['code'],
+  reports: Problem['reports'],
+): Pick<Problem, 'reports'> {
   const isReplicaFailure = ['quorum_unavailable', 'timeout', 'stale_replicas'].includes(code);
   return isReplicaFailure && reports !== undefined ? { reports } : {};
 }
@@ -182,6 +192,8 @@ function describeFailure(failure: Failure): Problem {
         retryAfterMs: failure.retryAfterMs,
       };
     }
+    case 'abandoned':
+      return CLIENT_GONE;
     case 'internal':
       return {
         code: 'internal',

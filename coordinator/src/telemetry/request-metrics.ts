@@ -149,7 +149,7 @@ function outcomeOf(response: KeyResponse): QuorumOutcome {
   return response.isDegraded === true ? 'gave_way' : 'met';
 }
 
-/** `refused`: enough replicas replied, and the request was rejected because of what they hold. */
+/** `refused`: no replica was lacking. The request was rejected because of what they hold, or its client had gone. */
 const OUTCOMES: Readonly<Record<TransactionFailure['code'], QuorumOutcome>> = {
   quorum_unavailable: 'quorum_unavailable',
   timeout: 'timeout',
@@ -165,4 +165,5 @@ const OUTCOMES: Readonly<Record<TransactionFailure['code'], QuorumOutcome>> = {
   out_of_range: 'refused',
   value_too_large: 'refused',
   upgrade_incomplete: 'refused',
+  abandoned: 'refused',
 };

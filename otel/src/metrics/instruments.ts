@@ -153,7 +153,7 @@ export const INSTRUMENTS = {
       ],
     },
     worry:
-      '`quorum_unavailable` or `timeout` grows: replicas are unreachable or slow. `gave_way` counts reads whose default R degraded to fewer replicas.',
+      '`quorum_unavailable` or `timeout` grows: replicas are unreachable or slow. `gave_way` counts reads in which empty fallbacks stood in for owners.',
     of: 'coordinators',
   },
   'circlet.replica.call.duration': {

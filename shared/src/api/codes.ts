@@ -33,6 +33,7 @@ export const PROBLEMS = {
   headers_too_large: { status: 431, title: 'The request head is too large' },
   internal: { status: 500, title: 'Something is broken in Circlet' },
   quorum_unavailable: { status: 503, title: 'Too few replicas can be reached' },
+  incomplete_listing: { status: 503, title: 'Too few replicas of some keys can be reached' },
   stale_replicas: { status: 503, title: 'The replicas that answered are older than the context' },
   not_ready: { status: 503, title: 'This coordinator does not know the cluster yet' },
   issuer_unavailable: { status: 503, title: 'The identity provider cannot be reached' },
@@ -60,6 +61,9 @@ export const OUTAGE_REASONS = [
 export const SIBLINGS = 'siblings';
 /** `reconcile=lww`: the last write wins, by the clocks of the coordinators. */
 export const LAST_WRITE_WINS = 'lww';
+
+/** `true` on a response that fewer than R owners gave. It may lack an acknowledged write. */
+export const DEGRADED_HEADER = 'Circlet-Degraded';
 
 /** The path under which atomic keys live, followed by `{bucket}/{key}`. */
 export const ATOMIC_PREFIX = '/v1/atomic/';

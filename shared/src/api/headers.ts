@@ -1,4 +1,4 @@
-/** The `Circlet-*` headers that a request may have, besides `Circlet-Meta-*`. Any other gets a warning. */
+/** The `Circlet-*` headers that a request may have, besides `Circlet-Meta-*`. Any other is a 400 on a write. */
 export const REQUEST_HEADERS = [
   'Circlet-Context',
   'Circlet-Idempotency-TTL',

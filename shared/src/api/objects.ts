@@ -101,6 +101,7 @@ export const resultSchema = z
     conflict: conflictSchema.optional(),
     siblings: z.array(siblingSchema).optional(),
     siblingsOmitted: z.int().optional(),
+    degraded: z.literal(true).optional().describe('As `Circlet-Degraded`.'),
     superseded: z.literal(true).optional().describe('As `Circlet-Superseded`.'),
     replayed: z.literal(true).optional().describe('As `Circlet-Replayed`.'),
     existed: z.boolean().optional().describe('As `Circlet-Existed`.'),
@@ -124,6 +125,7 @@ export const keysSchema = z
         resultSchema
           .omit({
             revision: true,
+            degraded: true,
             final: true,
             problem: true,
             superseded: true,
@@ -149,22 +151,14 @@ export const keysSchema = z
       .string()
       .nullable()
       .describe('Pass it as `cursor` to get the next page. Null on the last page.'),
-    complete: z.boolean().describe('Whether enough owners of every vnode responded.'),
-    degraded: z
-      .literal(true)
-      .optional()
-      .describe(
-        'The request had no `r`, and only a minority of some owners responded. The page can lack recent writes.',
-      ),
+    complete: z.boolean().describe('False only with `r=1`, if no replica of some keys responded.'),
+    degraded: z.literal(true).optional().describe('As `Circlet-Degraded`.'),
     missing: z
       .array(z.int())
       .describe(
         'The vnodes with too few responding owners. Their keys may be absent from the page, or outdated.',
       ),
-    warning: z
-      .string()
-      .optional()
-      .describe('For people: a parameter had a bare `+`, which was read as a plus, or `end` was empty.'),
+    warning: z.string().optional().describe('For people: `end` was empty.'),
   })
   .meta({ id: 'Keys' });
 

@@ -29,7 +29,7 @@ export const problemSchema = z
       .literal(true)
       .optional()
       .describe(
-        'For a read without a strict quorum: the owners that did not reply are down, and not just late. No reachable replica has a value.',
+        'For a read without a strict quorum: the owners that did not reply are down, and not just late. If `got` is above 0, a read with `r=1` returns what the other replicas have.',
       ),
     outcome: z
       .enum(['none', 'unknown'])

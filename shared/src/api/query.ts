@@ -23,7 +23,7 @@ const sentByGenerated = (value: string, description: string) =>
 
 const form = sentByGenerated(
   '1',
-  'If present, even empty, a `+` in the query is a space. If absent, it is a plus. Leave it as the generator set it.',
+  'If present, even empty, a `+` in the query is a space. If absent, it is a 400. Leave it as the generator set it.',
 );
 const siblings = sentByGenerated(
   'json',
@@ -40,7 +40,7 @@ export function querySchemas(replicas: number) {
       .describe(`${meaning} \`quorum\` is a majority of N = ${replicas}.`);
   const batch = z.strictObject({
     r: count(
-      'Replicas that must respond to a read. Default `quorum`, which in sloppy mode may degrade to fewer; an explicit `r` never does.',
+      'Replicas that must respond to a read. Default `quorum`, to which even a fallback without the key counts while owners are down.',
     ),
     w: count('Replicas that must store a write on disk. Default `quorum`.'),
     pr: count('How many of the `r` replicas must be owners of the key. Default none.'),
@@ -64,7 +64,6 @@ export function querySchemas(replicas: number) {
       .describe(
         'Report the replica calls behind the response in `Circlet-Explain`. Needs the `admin` right.',
       ),
-    returnvalue: z.enum(['1']).optional().describe('Respond to a put as to a get, with the stored value.'),
     siblings,
   });
   const wait = z
@@ -88,8 +87,12 @@ export function querySchemas(replicas: number) {
     .describe(
       'Create the key, or replace the values that it has. Concurrent writes stay as siblings. Not beside `Circlet-Context`.',
     );
-  const objectGet = object.extend({ wait, single });
-  const objectPut = object.extend({ replace });
+  const returnvalue = z
+    .enum(['1'])
+    .optional()
+    .describe('Respond to a put as to a get, with the stored value.');
+  const objectGet = object.extend({ returnvalue, wait, single });
+  const objectPut = object.extend({ returnvalue, replace });
   const list = z.strictObject({
     prefix: keyText('List only keys that start with this prefix.'),
     start: keyText(
@@ -118,7 +121,9 @@ export function querySchemas(replicas: number) {
       .enum(['0', '1', 'meta'])
       .optional()
       .describe('`1` includes the values, and `meta` their sizes and metadata.'),
-    r: count('Owners of each key to contact. Default `quorum`, or fewer if no more are reachable.'),
+    r: count(
+      'Owners of each key that must respond. Default `quorum`, to which fallbacks count while owners are down. With 1, a page may be incomplete.',
+    ),
     timeout: batch.shape.timeout,
     form,
   });

@@ -23,7 +23,7 @@ const historySchema = z
   .describe('The recent requests for keys, by the wall clock. The operation `other` is left out.');
 
 const failureSchema = z.object({
-  code: z.string().describe('A problem code, or `incomplete_listing`.'),
+  code: z.string().describe('A problem code.'),
   status: z.int(),
   bucket: z
     .string()

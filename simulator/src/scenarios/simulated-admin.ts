@@ -69,6 +69,7 @@ export class SimulatedAdmin {
 function portOf(world: World, coordinator: string): AdminPort {
   return {
     cluster: clusterView('simulated', '0', () => world.coordinator(coordinator)),
+    hasGone: ({ isDisconnected }) => Promise.resolve(isDisconnected),
     change: async (change, commits) =>
       await world.administer<TopologyChangeResponse>(coordinator, (id) => ({
         kind: 'change',

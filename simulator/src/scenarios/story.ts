@@ -25,6 +25,7 @@ import { decodeRow, type Row, stateOf } from '@circlet/storage/core/store/row.ts
 import { writeTrees } from '@circlet/storage/core/store/trees-record.ts';
 import { locate } from '@circlet/storage/core/hints/hint-ledger.ts';
 import type { Table } from '@circlet/storage/core/store/store.ts';
+import type { Connection } from '@circlet/coordinator/core/request/origin.ts';
 import type { ClientCall } from '../world/call.ts';
 import { World } from '../world/world.ts';
 import type { WorldOptions } from '../world/world-options.ts';
@@ -34,6 +35,7 @@ export interface RequestOptions extends Partial<Omit<Quorum, 'withoutOwners' | '
   readonly key?: FullKey;
   /** The name of the client's token. */
   readonly caller?: string | undefined;
+  readonly client?: Connection;
   readonly context?: Context;
   readonly condition?: Condition;
   readonly returnValue?: boolean;
@@ -139,12 +141,12 @@ export class Story {
 
   /** A `ttlSeconds` of 0 removes the expiry. */
   touch(via: string, ttlSeconds: number, options: RequestOptions = {}): ClientCall {
-    const { key = this.key, onResponse } = options;
+    const { key = this.key, client, onResponse } = options;
     const atMs = this.wallMs;
     const expiresAtMs = ttlSeconds === 0 ? Number.POSITIVE_INFINITY : atMs + 1000 * ttlSeconds;
     return this.world.submit(
       via,
-      { kind: 'touch', key, quorum: this.quorum(via, options), atMs, expiresAtMs, isLww: false },
+      { kind: 'touch', client, key, quorum: this.quorum(via, options), atMs, expiresAtMs, isLww: false },
       onResponse,
     );
   }
@@ -333,6 +335,7 @@ export class Story {
       {
         kind: 'write',
         caller: options.caller,
+        client: options.client,
         key,
         quorum,
         writeKind,

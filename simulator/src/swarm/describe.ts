@@ -7,7 +7,7 @@ export function describeOptions(options: RequestOptions): string {
   return [
     size('r', r) + size('w', w) + size('pr', pr) + size('pw', pw),
     sloppy === false ? ' strict' : '',
-    condition === undefined ? '' : condition.kind === 'absent' ? ' if absent' : ' if it exists',
+    condition === undefined ? '' : condition.etags.includes('*') ? ' if it exists' : ' if it has an old tag',
     options.isLww === true ? ' by last write wins' : '',
     options.keepsTtl === true ? ' keeping the TTL' : '',
     idempotencyKey === undefined ? '' : ` under Idempotency-Key ${idempotencyKey}`,

@@ -194,7 +194,8 @@ export interface ClientStep {
   readonly isSequenced?: boolean;
   /** Repeats a successful write after this delay, as if its response had been lost. Needs `retries`. */
   readonly repeatMs: number | undefined;
-  readonly condition: 'absent' | 'exists' | undefined;
+  /** For a write that has a context: `If-Match` with a tag that no value has, or with `*`. */
+  readonly condition: 'outdated' | 'exists' | undefined;
   readonly returnValue: boolean;
   /** The length of the value's padding. */
   readonly bytes: number;

@@ -92,7 +92,7 @@ export class ResponseChecks {
   }
 
   /**
-   * Checks who took part in a read. An explicit `r` needs that many authoritative replies, from owners or
+   * Checks who took part in a read. An explicit `r`, or any in a cluster without fallbacks, needs that many authoritative replies, from owners or
    * from fallbacks with a hint for the key. "Not found" needs R owners, whether or not `r` is explicit (rule
    * 7).
    */
@@ -107,7 +107,8 @@ export class ResponseChecks {
     // Use the coordinator's topology, which may not be the newest.
     const used = must(ring, 'the coordinator has a topology');
     const { r, pr } = countsOf(request.quorum, used.topology.replicas);
-    const mayDegrade = hasValue && sloppy && step.quorum.r === undefined;
+    const hasFallbacks = used.topology.members.length > used.topology.replicas;
+    const mayDegrade = hasValue && sloppy && step.quorum.r === undefined && hasFallbacks;
     if (mayDegrade && pr === 0) return;
     const hasReplied = (owner: string) =>
       transfers.hasSentAuthoritative(owner, coordinator, key.key, sentMs) &&
@@ -128,7 +129,7 @@ export class ResponseChecks {
   }
 
   /** Checks that a refused write was refused for a valid reason. */
-  checkRefusal({ key, record, step, claims, sent }: ClaimingWrite, code: Failure['code']): void {
+  checkRefusal({ key, record }: ClaimingWrite, code: Failure['code']): void {
     const { ledger, name } = key;
     const { blame, plan } = this.options;
     if (code === 'too_many_siblings' && ledger.writes.length <= plan.shape.siblingsMax)
@@ -136,12 +137,6 @@ export class ResponseChecks {
         'liveness',
         `${name}: ${record.name} got too_many_siblings with only ${ledger.writes.length} writes`,
       );
-    if (code !== 'precondition_failed' || sent !== undefined) return;
-    const live = ledger.certainlyLive(claims.absent, record);
-    if (step.condition === 'exists' && live !== undefined)
-      blame('liveness', `${name}: ${record.name} failed its condition "exists", although ${live} exists`);
-    if (step.condition === 'absent' && ledger.isCertainlyGone(claims.shown, record))
-      blame('liveness', `${name}: ${record.name} failed its condition "absent", although no value can exist`);
   }
 
   /** Checks a delete that found nothing to delete, which needs R owners. */
@@ -155,21 +150,12 @@ export class ResponseChecks {
   checkCondition({ key, record, step, claims, sent }: ClaimingWrite): void {
     const { ledger, name } = key;
     const { blame } = this.options;
-    if (step.condition === 'absent') {
-      const live = ledger.certainlyLive(claims.absent, record);
-      if (live !== undefined)
-        blame('I6', `${name}: ${record.name} passed its condition "absent", although ${live} exists`);
-    }
+    if (step.condition === 'outdated')
+      blame('I6', `${name}: ${record.name} passed a condition that no value meets`);
     if (step.condition === 'exists' && ledger.isCertainlyGone(claims.shown, record))
       blame('I2', `${name}: ${record.name} passed its condition "exists", although no value can exist`);
     const isDelete = step.verb === 'blindDelete' || step.verb === 'delete';
-    if (
-      sent !== undefined ||
-      record.awaitsContext ||
-      step.quorum.sloppy ||
-      (step.condition === undefined && !isDelete)
-    )
-      return;
+    if (sent !== undefined || record.awaitsContext || step.quorum.sloppy || !isDelete) return;
     const spared = claims.shown.required?.firstNotIn(record.supersedes.copy().add(record.index));
     if (spared !== undefined)
       blame(

@@ -65,7 +65,7 @@ export class Writes {
   }
 
   begin(planned: Operation, sent: HeldContext | undefined, value: string): void {
-    const operation = { ...planned, step: repeatable(planned.step, sent) };
+    const operation = { ...planned, step: acceptable(planned.step, sent) };
     const { step, key } = operation;
     const isDelete = step.verb === 'delete' || step.verb === 'blindDelete';
     const requestOptions: RequestOptions = {
@@ -73,15 +73,14 @@ export class Writes {
       ...(sent && { context: sent.context }),
       ...((step.retries > 0 || step.batch?.isKeyed === true) && { idempotencyKey: `i${step.id}` }),
       ...(step.retries > 0 && step.isSequenced === true && this.nextOf(operation)),
-      ...(step.condition === 'absent' && { condition: { kind: 'absent' } }),
+      ...(step.condition === 'outdated' && { condition: { kind: 'matches', etags: ['"outdated"'] } }),
       ...(step.condition === 'exists' && { condition: { kind: 'matches', etags: ['*'] } }),
       ...(step.ttlSeconds !== undefined && !isDelete && { ttlSeconds: step.ttlSeconds }),
       ...(step.keepsTtl === true && !isDelete && { keepsTtl: true }),
       ...(step.isLww === true && { isLww: true }),
       returnValue: step.returnValue,
     };
-    const readsFirst =
-      sent === undefined && (isDelete || step.condition !== undefined || step.isLww === true);
+    const readsFirst = sent === undefined && (isDelete || step.isLww === true);
     this.tally.countWrite(step);
     if (step.isLww === true || step.keepsTtl === true) this.expiries.follow(key);
     const attempt = (n: number) => {
@@ -230,15 +229,11 @@ export class Writes {
   }
 }
 
-/**
- * Removes the retries from a write that replaces whatever exists, because the API refuses an Idempotency-Key
- * on such a write.
- */
-function repeatable(step: ClientStep, sent: HeldContext | undefined): ClientStep {
-  const isDelete = step.verb === 'delete' || step.verb === 'blindDelete';
-  const replacesAnything =
-    sent === undefined && (step.condition === 'exists' || (isDelete && step.condition === undefined));
-  if (!replacesAnything) return step;
+/** Without a context, the API refuses a condition, and an Idempotency-Key on a delete. This removes them. */
+function acceptable(planned: ClientStep, sent: HeldContext | undefined): ClientStep {
+  if (sent !== undefined) return planned;
+  const step = { ...planned, condition: undefined };
+  if (step.verb !== 'delete' && step.verb !== 'blindDelete') return step;
   const { batch, ...rest } = step;
   return { ...rest, retries: 0, repeatMs: undefined, ...(batch && { batch: { ...batch, isKeyed: false } }) };
 }

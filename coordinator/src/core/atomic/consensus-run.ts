@@ -48,6 +48,8 @@ export class ConsensusRun {
       command,
       quorum,
       deadlineMs: scope.deadlineMs,
+      // A transaction looks for its client between its steps, because those that end it must go through.
+      client: isRead(command) || command.step !== undefined ? undefined : scope.client,
       knownLeads: env.knownLeads,
       tracedFor: tracedFor(scope.origin),
       report: (report) => this.onReport(report),

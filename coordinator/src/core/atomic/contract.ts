@@ -21,7 +21,8 @@ export type StepAction =
   Omit<AtomicPut, 'identity'> | Omit<AtomicPatch, 'identity'> | Omit<AtomicDelete, 'identity'>;
 
 /** A revision, like a tag, matches only a live value. */
-export type AtomicCondition = Condition | { readonly kind: 'revision'; readonly revision: bigint };
+export type AtomicCondition =
+  Condition | { readonly kind: 'absent' } | { readonly kind: 'revision'; readonly revision: bigint };
 
 interface AtomicWrite {
   /** `etags` holds quoted tags as responses carry them, or `*`, which matches any live value. */

@@ -1,10 +1,12 @@
 import { TIMEOUT_MS_DEFAULT } from '@circlet/shared/protocol/limits.ts';
 import type { Ring } from '@circlet/shared/ring/topology.ts';
-import type { Origin } from '../request/origin.ts';
+import type { Connection, Origin } from '../request/origin.ts';
 
 /** What all operations of one request for atomic keys share. */
 export interface Scope {
   readonly origin: Origin;
+  /** Undefined for work that goes on whether or not anyone waits for it. */
+  readonly client?: Connection | undefined;
   /** The time against which expiry is judged, in milliseconds since 1970. */
   readonly atMs: number;
   readonly timeoutMs: number;
@@ -14,10 +16,10 @@ export interface Scope {
 
 export function scopeOf(
   origin: Origin,
-  { atMs, timeoutMs }: Pick<Scope, 'atMs' | 'timeoutMs'>,
+  { client, atMs, timeoutMs }: Pick<Scope, 'client' | 'atMs' | 'timeoutMs'>,
   nowMs: number,
 ): Scope {
-  return { origin, atMs, timeoutMs, deadlineMs: nowMs + timeoutMs };
+  return { origin, client, atMs, timeoutMs, deadlineMs: nowMs + timeoutMs };
 }
 
 /** Returns the scope of work on an intent. No client's clock is at hand, so its time lets no value expire. */

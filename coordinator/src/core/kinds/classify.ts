@@ -5,6 +5,7 @@ import type { Condition, WriteKind, Replace } from '../client.ts';
 export interface WriteTerms {
   readonly isDelete: boolean;
   readonly context: Context | undefined;
+  /** Only beside a context. */
   readonly condition: Condition | undefined;
   readonly replace: Replace | undefined;
   readonly keepsTtl: boolean;
@@ -14,20 +15,19 @@ export interface WriteTerms {
 }
 
 const PLAIN: WriteKind = { kind: 'plain' };
-export const ALWAYS = (): boolean => true;
+const ALWAYS = (): boolean => true;
 
 /** Decides which kind a write is. */
 export function classify(terms: WriteTerms): WriteKind {
   const { isDelete, context, condition, replace } = terms;
-  if (isDelete && context === undefined) return { kind: 'blindDelete', condition };
-  // A conditional put without a context replaces all that it reads, so it has nothing left to beat.
-  if (terms.isLww && (context !== undefined || condition === undefined)) {
+  if (isDelete && context === undefined) return { kind: 'blindDelete' };
+  if (terms.isLww) {
     const mayReplace = replace === undefined ? terms.mayOverwrite : ALWAYS;
     return context === undefined && mayReplace()
       ? { kind: 'lwwOverwrite', mayReplace }
       : { kind: 'lww', condition };
   }
-  if (replace !== undefined) return { kind: 'replace', condition, ...replace };
-  if (condition !== undefined) return { kind: 'conditional', condition, mayReplace: terms.mayOverwrite };
+  if (replace !== undefined) return { kind: 'replace', ...replace };
+  if (condition !== undefined) return { kind: 'conditional', condition };
   return terms.keepsTtl ? { kind: 'keepTtl' } : PLAIN;
 }

@@ -40,7 +40,7 @@ function write(run: WriteRun): Flow<ClientResponse> {
     case 'conditional':
       return run.acrossReapRounds(() => conditional(run, writeKind));
     case 'blindDelete':
-      return run.acrossReapRounds(() => blindDelete(run, writeKind));
+      return blindDelete(run);
     case 'replace':
       return run.acrossReapRounds(() => replace(run, writeKind));
     case 'lww':

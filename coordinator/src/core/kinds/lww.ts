@@ -19,15 +19,14 @@ const SIBLING_LIMIT_ATTEMPTS_MAX = 8;
  * owners that are down, its clock decides.
  */
 export function* lww(run: WriteRun, { condition }: WriteOfKind<'lww'>): Flow<ClientResponse> {
-  const { quorum, context: own = emptyContext } = run.request;
+  const { quorum, context = emptyContext } = run.request;
   const read = yield* readToOverwrite(run, beforeOverwrite(quorum, run.env.replicas()), condition);
   const write = withKeptTtl(run, run.request.write, read);
   const retry = remarksOnRetry(run, write, read);
   if (condition !== undefined && retry !== undefined)
     return { ...(yield* finishRetry(run, write, read)), ...retry };
-  const hidden = yield* checkCondition(run, condition, read);
-  const context = hidden === undefined || write.keyed ? own : hidden.context;
-  const winner = laterThan(hidden ?? read, write, context);
+  if (condition !== undefined) yield* checkCondition(run, condition, read);
+  const winner = laterThan(read, write, context);
   return { ...(yield* run.write(winner, context)), ...retry };
 }
 

@@ -2,21 +2,15 @@ import { usedMarker } from '@circlet/shared/causality/used-ids.ts';
 import type { WriteOfKind, Quorum } from '../client.ts';
 import type { ClientResponse } from '../responses.ts';
 import { Failed, type Flow } from '../flow/flow.ts';
-import { checkCondition } from '../request/precondition.ts';
 import { beforeOverwrite } from '../request/quorum.ts';
 import type { WriteRun } from '../request/run.ts';
-import { ALWAYS } from './classify.ts';
 import { sharedId, withKeptTtl } from './keep-ttl.ts';
-import { lwwOverwrite } from './lww.ts';
 import { readToOverwrite } from './read-to-overwrite.ts';
 
 /** A put with `replace=1`, which writes over whatever it reads (rule 43). */
 export function* replace(run: WriteRun, writeKind: WriteOfKind<'replace'>): Flow<ClientResponse> {
-  const { condition, isRetry } = writeKind;
-  const { quorum, write } = run.request;
-  const read = yield* condition === undefined || isRetry
-    ? readToOverwrite(run, quorumOf(run, isRetry), condition)
-    : run.read(quorum);
+  const { write } = run.request;
+  const read = yield* readToOverwrite(run, quorumOf(run, writeKind.isRetry));
   const marker = writeKind.marker && {
     ...writeKind.marker,
     writeId: sharedId(run, writeKind.marker.writeId, read),
@@ -26,10 +20,7 @@ export function* replace(run: WriteRun, writeKind: WriteOfKind<'replace'>): Flow
   const used = usedMarker(read.state, context);
   if (used === 'replayed') return yield* run.write(write, context, read);
   if (used !== undefined) throw new Failed({ code: used });
-  const hidden = yield* checkCondition(run, condition, read);
-  if (hidden === undefined) return yield* run.write(withKeptTtl(run, write, read), context);
-  // The key has only values that lose to a delete, so the put must win like any other in an `lww` bucket.
-  return yield* lwwOverwrite(run, { ...write, ...marker, keyed: marker !== undefined }, ALWAYS);
+  return yield* run.write(withKeptTtl(run, write, read), context);
 }
 
 function quorumOf({ env, request }: WriteRun, isRetry: boolean): Quorum {

@@ -77,7 +77,6 @@ export class ListOperation implements Operation {
   /** Every key before this one is in the page, absent, or in a folder that has a key in the page. */
   private nextKey: Uint8Array;
   private readonly missing = new Set<number>();
-  private readonly unlisted = new Set<number>();
   /** The nodes that were absent or did not reply, and when the listing gave up on each. */
   private readonly silent = new Map<string, number>();
   /** The page has gone on without the missing vnodes, so a node that comes back can no longer complete it. */
@@ -203,9 +202,7 @@ export class ListOperation implements Operation {
 
   /** Forgets the missing vnodes, unless the page has already gone on without them. */
   private forgetMissing(): void {
-    if (this.isIncomplete) return;
-    this.missing.clear();
-    this.unlisted.clear();
+    if (!this.isIncomplete) this.missing.clear();
   }
 
   /** Returns the silent owners of the missing vnodes, unless the page has gone on without them. */
@@ -257,11 +254,18 @@ export class ListOperation implements Operation {
         nextRequestMs: 0,
       });
     }
-    for (const vnode of left) {
-      const owners = this.scans.filter((scan) => scan.vnodes.has(vnode)).length;
-      if (owners < this.r) this.missing.add(vnode);
-      if (owners === 0) this.unlisted.add(vnode);
-    }
+    for (const vnode of left) if (this.scansOf(vnode) < this.r) this.missing.add(vnode);
+  }
+
+  private scansOf(vnode: number): number {
+    return this.scans.filter((scan) => scan.vnodes.has(vnode)).length;
+  }
+
+  /** As in a read, fallbacks make up the number of nodes, but one owner must say what the keys are (rule 7). */
+  private isUnreadable(env: OperationEnv, vnode: number): boolean {
+    const owners = this.scansOf(vnode);
+    const fallbacks = env.preferences(vnode).fallbacks.filter((name) => env.node(name).isUsable(env.nowMs));
+    return owners === 0 || owners + fallbacks.length < this.r;
   }
 
   /** Drops a scan. Other owners continue from the page's next key. */
@@ -365,8 +369,8 @@ export class ListOperation implements Operation {
   private resolveKey(key: Uint8Array, entries: readonly ListedName[]): ListedKey | undefined {
     const [first] = entries;
     if (first === undefined || entries.every((entry) => isGone(entry, this.request.atMs))) return undefined;
-    if (isAtomicKey(key) && !entries.some(({ isLive }) => isLive === 'yes'))
-      return { key, isUnsure: true, mayBeOnlyClaimed: true };
+    // The row of an atomic key may hold only the claim of a refused write.
+    if (isAtomicKey(key) && !entries.some(({ isLive }) => isLive === 'yes')) return { key, isUnsure: true };
     if (first.isLive === 'unsure' || !this.doOwnersAgree(entries, first.digest))
       return { key, isUnsure: true };
     // A release that does not know atomic keys reports a deleted one as live, under the same digest.
@@ -421,7 +425,7 @@ export class ListOperation implements Operation {
       names: this.names,
       next,
       missing: [...this.missing].toSorted((a, b) => a - b),
-      unlisted: [...this.unlisted],
+      unreadable: [...this.missing].filter((vnode) => this.isUnreadable(env, vnode)),
     });
   }
 }

@@ -25,14 +25,12 @@ export interface ListResponse {
   readonly next: Uint8Array | undefined;
   /** Vnodes for which too few owners replied, so their keys may be missing. */
   readonly missing: readonly number[];
-  /** Those of them for which no owner replied. */
-  readonly unlisted: readonly number[];
+  /** Those of them for which no owner replied, or fewer than R owners and fallbacks are reachable. */
+  readonly unreadable: readonly number[];
 }
 
 export interface ListedKey {
   readonly key: Uint8Array;
   /** Only a read can decide whether the key exists: its owners disagree or are too few, or it has several siblings. */
   readonly isUnsure: boolean;
-  /** No owner reports a value of this atomic key, so its row may hold only the claim of a refused write. */
-  readonly mayBeOnlyClaimed?: true;
 }

@@ -8,6 +8,7 @@ import { forLockOwners, tenantOf } from '../admission/tenant.ts';
 import type { AtomicKeys, Decided } from '../atomic/atomic-keys.ts';
 import { failed, liveValue } from '../atomic/results.ts';
 import { scopeOf } from '../atomic/scope.ts';
+import { ABANDONED } from '../client.ts';
 import { Failed } from '../flow/flow.ts';
 import type { Scheduler } from '../flow/scheduler.ts';
 import type { ActiveRequests } from '../request/active-requests.ts';
@@ -80,6 +81,7 @@ export class Locks {
     } as const;
     scheduler.start(requests.dispatcher.dispatch(ticket, demand), (dispatched) => {
       if (dispatched instanceof Failed) return refuse(dispatched);
+      if (request.client?.isDisconnected === true) return refuse(new Failed(ABANDONED));
       // A request that may wait for the lock counts against the limit on waiters instead. It keeps its turn at the nodes.
       if (action.kind === 'acquire' && action.waitMs > 0) requests.admission.releasePlaces(ticket);
       const name = latin1(key);

@@ -7,7 +7,7 @@ export type ReadOperationResult =
   | {
       readonly kind: 'read';
       readonly read: ReadResult;
-      /** The read fell back from the default R to fewer replies. */
+      /** Fewer than R of the nodes that answered are owners or hold the key. */
       readonly isDegraded: boolean;
     }
   | { readonly kind: 'failed'; readonly failure: Failure };

@@ -15,7 +15,7 @@ import {
 import type { ReadOptions } from './contract.ts';
 import type { Replies } from './replies.ts';
 
-/** A read returns the merge of its replies, with R of them (`met`) or with fewer (`degraded`), or it fails. */
+/** A read returns the merge of its replies, with R authoritative ones (`met`) or with fewer (`degraded`), or it fails. */
 export type Ending = 'met' | 'degraded' | Failure;
 
 /** Says what a read may tell its client, given the replies so far (rules 7, 9 and 44). It neither sends nor waits. */
@@ -85,18 +85,20 @@ export class ReadRules {
   /** Returns how a read ends that has found too few owners, or undefined if the others may yet reply. */
   endingWithoutOwners(failure: QuorumFailure, areDown: boolean): Ending | undefined {
     const { r, pr, sloppy, withoutOwners } = this.quorum;
-    if (withoutOwners === 'degrade' && this.isAcceptableDegraded(this.replies.merged())) return 'degraded';
     if (this.replies.isShed || !areDown) return undefined;
+    if (withoutOwners === 'degrade' && this.isAcceptableDegraded(this.replies.merged())) return 'degraded';
     if (withoutOwners === 'proceed' && this.replies.tally().owners >= pr) return 'degraded';
     // `ownersDown` invites a client to do without the owners, so one that insists on them is not told.
     const insists = !sloppy || pr > 0 || (withoutOwners === 'fail' && r > 1);
     return insists ? failure : { ...failure, ownersDown: true };
   }
 
-  endingAtDeadline(): Ending {
+  /** Like a write, a read that still waits for an owner fails at its deadline (rule 44). */
+  endingAtDeadline(areDown: boolean): Ending {
     const state = this.replies.merged();
-    if (this.quorum.withoutOwners === 'proceed') return this.deadlineFailure(state);
     const tally = this.replies.tally();
+    const isWaiting = tally.owners < this.ownersNeeded && !areDown;
+    if (isWaiting || this.quorum.withoutOwners === 'proceed') return this.deadlineFailure(state);
     // If R owners have no value, the read was waiting only for hint holders.
     const isCertain = this.hasValue(state) || tally.owners >= this.quorum.r;
     if (this.verdict(tally).kind === 'met' && this.coversContext(state) && isCertain) return 'met';
@@ -111,10 +113,15 @@ export class ReadRules {
     return this.mayDegrade && tally.owners + tally.ownersOpen >= quorum.pr;
   }
 
-  /** Whether the state may be returned although R was not met. */
+  /**
+   * Whether the state may be returned although fewer than R replies are authoritative. R nodes must still have answered,
+   * as W must for a write. One of three nodes that is cut off would otherwise serve a key that the others have deleted.
+   */
   private isAcceptableDegraded(state: KeyState): boolean {
-    const arePrimariesMet = this.replies.tally().owners >= this.quorum.pr;
-    return this.mayDegrade && arePrimariesMet && this.coversContext(state) && this.hasValue(state);
+    const { r, pr } = this.quorum;
+    const { owners, others } = this.replies.tally();
+    const haveEnoughAnswered = owners + others + this.replies.emptyFallbacks >= r && owners >= pr;
+    return this.mayDegrade && haveEnoughAnswered && this.coversContext(state) && this.hasValue(state);
   }
 
   private get mayDegrade(): boolean {

@@ -139,7 +139,7 @@ export class ReadOperation implements Operation {
     if (this.phase === 'answered') {
       this.repair(env);
     } else if (env.nowMs >= this.options.deadlineMs) {
-      this.conclude(env, this.rules.endingAtDeadline());
+      this.conclude(env, this.rules.endingAtDeadline(this.areOwnersDown(env)));
     } else if (this.wait.end(env) === 'returned') {
       env.abandonRequests(this);
       this.restart(env);
@@ -191,8 +191,7 @@ export class ReadOperation implements Operation {
   private onTooFewOwners(env: OperationEnv, shortfall: Shortfall): void {
     if (this.queries.searchAll(env) === 'pending') return;
     const failure = quorumFailure('quorum_unavailable', shortfall);
-    const areDown = this.replies.hasAny && this.wait.areDown(env, this.replies.silentOwners, this.inStall);
-    const ending = this.rules.endingWithoutOwners(failure, areDown);
+    const ending = this.rules.endingWithoutOwners(failure, this.areOwnersDown(env));
     if (ending === undefined) this.waitOrFail(env, failure);
     else this.conclude(env, ending);
   }
@@ -210,6 +209,11 @@ export class ReadOperation implements Operation {
     }
     const isOverload = this.replies.isShed && ending.code === 'quorum_unavailable';
     this.respond(env, { kind: 'failed', failure: isOverload ? overloaded(undefined) : ending });
+  }
+
+  /** Whether each owner has answered or is down. A read without any reply cannot tell. */
+  private areOwnersDown(env: OperationEnv): boolean {
+    return this.replies.hasAny && this.wait.areDown(env, this.replies.silentOwners, this.inStall);
   }
 
   /** The owners may have come back during a stall that began after the other replies. With no reply, the read only fails. */

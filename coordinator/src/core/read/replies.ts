@@ -40,6 +40,7 @@ interface ReplicaReply {
   readonly singleAttempt: SingleAttemptMask;
   readonly isAuthoritative: boolean;
   readonly isHolder: boolean;
+  readonly isEmptyFallback: boolean;
   readonly contextEpoch: number;
   state: KeyState | undefined;
 }
@@ -119,6 +120,7 @@ export class Replies {
       singleAttempt,
       isAuthoritative: content !== 'suspect' && (role === 'owner' ? contact.isOwner : role === 'holder'),
       isHolder: role === 'holder',
+      isEmptyFallback: role === 'stranger' && !contact.isOwner,
       contextEpoch,
       state: parts.length > 0 ? assemble(parts) : undefined,
     };
@@ -149,6 +151,11 @@ export class Replies {
       else if (isOpen) tally.othersOpen++;
     }
     return tally;
+  }
+
+  /** The fallbacks that have replied without holding the key. They could take a write, but vouch for no value. */
+  get emptyFallbacks(): number {
+    return this.contacts.filter(({ reply }) => reply?.isEmptyFallback === true).length;
   }
 
   /** The owners that have neither refused the read nor shown what they hold. */

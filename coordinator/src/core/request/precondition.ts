@@ -1,4 +1,5 @@
-import { emptyContext, withoutPruned } from '@circlet/shared/causality/context.ts';
+import { must } from '@circlet/shared/assert.ts';
+import { type Context, withoutPruned } from '@circlet/shared/causality/context.ts';
 import { siblingsAsOf } from '@circlet/shared/causality/expiry.ts';
 import type { Condition, NewWrite, ReadResult } from '../client.ts';
 import type { ClientResponse } from '../responses.ts';
@@ -8,33 +9,17 @@ import { fromOwners } from './quorum.ts';
 import type { WriteRun } from './run.ts';
 
 /**
- * Fails the request unless its condition holds for what was read (rule 17).
- *
- * A condition applies to what readers see. In an `lww` bucket, a delete can hide values that are still stored.
- * If `If-None-Match: *` holds only for that reason, this returns the read of those hidden values.
+ * Fails the request unless its condition holds for what was read (rule 17). A condition applies to what readers see, and
+ * in an `lww` bucket a delete can hide values that are still stored.
  */
-export function* checkCondition(
-  run: WriteRun,
-  condition: Condition | undefined,
-  read: ReadResult,
-): Flow<ReadResult | undefined> {
-  if (condition === undefined) return undefined;
+export function* checkCondition(run: WriteRun, { etags }: Condition, read: ReadResult): Flow<void> {
   const isRetryableDelete = run.request.write.keyed && run.request.write.deleted;
-  if (condition.kind === 'absent') {
-    if (!hasValue(read)) return undefined;
-    const hidden = yield* confirmed(run, read);
-    // A retryable delete could not replace hidden values, because all its attempts need the same context.
-    const holds = isNotFound(run, hidden) && !isRetryableDelete;
-    if (!holds) throw notMet(etagOfValues(run, read));
-    return hidden;
-  }
   // If too few owners can confirm a winning delete, or it may be this request's own, the stored values decide.
   const result = isRetryableDelete ? undefined : yield* caught(confirmed(run, read));
   const seen = result instanceof Failed ? undefined : result;
   if (seen !== undefined && isNotFound(run, seen)) throw notMet(undefined);
   const etag = etagOfValues(run, seen ?? read);
-  if (etag === undefined || !condition.etags.some((tag) => tag === '*' || tag === etag)) throw notMet(etag);
-  return undefined;
+  if (etag === undefined || !etags.some((tag) => tag === '*' || tag === etag)) throw notMet(etag);
 }
 
 /**
@@ -42,11 +27,11 @@ export function* checkCondition(
  * not checked again.
  */
 export function finishRetry(run: WriteRun, write: NewWrite, read: ReadResult): Flow<ClientResponse> {
-  const { context } = run.request;
-  if (context !== undefined) return run.write(write, withoutPruned(context, read.state), read);
-  // What the first attempt replaced is no longer known. Any other sibling may be newer, and must survive.
-  const isAlone = read.state.siblings.every(({ writeId }) => writeId === write.writeId);
-  return run.write(write, isAlone ? read.context : emptyContext, read);
+  return run.write(write, withoutPruned(contextOf(run), read.state), read);
+}
+
+export function contextOf({ request }: WriteRun): Context {
+  return must(request.context, 'a condition comes with a context');
 }
 
 export function hasValue({ state, atMs }: ReadResult): boolean {

@@ -15,7 +15,7 @@ import type { ReceiptIdentity } from '../atomic/lanes.ts';
 import type { Voted } from '../atomic/results.ts';
 import { clockFor, type Scope, settlingScope } from '../atomic/scope.ts';
 import type { HeldIntent } from '../atomic/settler.ts';
-import { contended } from '../client.ts';
+import { ABANDONED, contended } from '../client.ts';
 import { caught, Failed, type Flow, unlessFailed } from '../flow/flow.ts';
 import { unsent } from '../request/run.ts';
 import type { TransactionOperation, TransactionResult } from './contract.ts';
@@ -94,6 +94,8 @@ export class Attempt {
     }
     prepares.forEach(unlessFailed);
     if (this.blockedKeys.length > 0) return 'blocked';
+    // The attempt holds all keys now, so whatever a client that is still here writes later comes after it (rule 62).
+    if (this.options.scope.client?.isDisconnected === true) throw new Failed(ABANDONED);
     return yield* this.isOnlyChecks ? this.abort(undefined) : this.commit();
   }
 

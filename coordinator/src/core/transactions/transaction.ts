@@ -9,7 +9,7 @@ import type { Ticket } from '../admission/admission.ts';
 import { weightOfTransaction } from '../admission/costs.ts';
 import type { ReceiptIdentity } from '../atomic/lanes.ts';
 import { lastStartOf, type Scope } from '../atomic/scope.ts';
-import { contended, overloaded } from '../client.ts';
+import { ABANDONED, contended, overloaded } from '../client.ts';
 import { caught, Failed, type Flow, unlessFailed } from '../flow/flow.ts';
 import { unsent } from '../request/run.ts';
 import { Attempt, type AttemptOptions, type AttemptResult, type BlockedKey } from './attempt.ts';
@@ -170,6 +170,7 @@ export class Transaction implements GroupMember {
     let leaseMs = INTENT_LEASE_MS;
     let turn: Turn | undefined;
     for (let number = 0; ; number++) {
+      if (scope.client?.isDisconnected === true) throw new Failed(ABANDONED);
       const beganMs = env.cycle.nowMs;
       const pace = env.queues.paceOf(entry);
       if (pace?.isTooLate(scope, beganMs) === true) throw new Failed(contended('none'));

@@ -150,7 +150,7 @@ class Rig {
         names,
         next: next ? fromLatin1(BUCKET + next) : undefined,
         missing,
-        unlisted: [],
+        unreadable: [],
       }),
     );
   }

@@ -1,6 +1,7 @@
 import type { Backup, BackupList, ClusterBackupList } from '@circlet/shared/api/backups.ts';
 import type { Ring } from '@circlet/shared/ring/topology.ts';
 import type { HttpRequest } from '../request.ts';
+import { requireClient } from './require-client.ts';
 import { ringOf } from '../cluster/cluster.ts';
 import { isoTimeOf } from '../parse/http-date.ts';
 import { livenessOf } from '../cluster/node-stats.ts';
@@ -60,8 +61,9 @@ export class BackupHandler {
     return { problem: { code: 'backup_refused', ...this.withBusCause(detail) }, headers: {} };
   }
 
-  begin(request: HttpRequest): HandlerResult {
+  async begin(request: HttpRequest): Promise<HandlerResult> {
     checkOrigin(request);
+    await requireClient(this.port, request);
     const name = request.path.slice(PREFIX.length);
     const reason = this.refusalReason(ringOf(this.port.cluster), name);
     if (reason !== undefined) {

@@ -13,6 +13,7 @@ import {
 } from '@circlet/shared/ring/topology.ts';
 import type { TopologyChange, TopologyChangeResponse } from '../../core/admin/operator-requests.ts';
 import type { HttpRequest } from '../request.ts';
+import { requireClient } from './require-client.ts';
 import { ringOf } from '../cluster/cluster.ts';
 import { jsonBody } from '../parse/json-body.ts';
 import type { AdminPort } from '../../service/port.ts';
@@ -84,6 +85,7 @@ export class ChangeHandler {
     }
     const checked = await this.check(change);
     if ('refusal' in checked) return this.refuse(checked.refusal);
+    await requireClient(this.port, request);
     return this.respond(await this.port.change(change, digest), digest);
   }
 
@@ -133,6 +135,7 @@ export class ChangeHandler {
     if (planned.kind === 'noResponse')
       return { problem: { ...noResponseProblem(planned.why, false), outcome: 'none' }, headers: {} };
     if (planned.status !== 'planned') return this.respond(planned, undefined);
+    await requireClient(this.port, request);
     return this.respond(await this.port.change(CANCEL, planned.digest), planned.digest);
   }
 

@@ -7,6 +7,7 @@ import type {
   HintDiscardRequest,
 } from '../../core/admin/operator-requests.ts';
 import type { HttpRequest } from '../request.ts';
+import { requireClient } from './require-client.ts';
 import { CHANGE_BYTES_MAX, checkOrigin } from './changes.ts';
 import { ringOf } from '../cluster/cluster.ts';
 import { jsonBody } from '../parse/json-body.ts';
@@ -69,7 +70,9 @@ export class HintHandler {
 
   async discard(request: HttpRequest): Promise<HandlerResult> {
     const previewId = parsePreviewId(request.path);
-    const response = await this.port.discardHints({ ...(await this.parsePair(request)), previewId });
+    const pair = await this.parsePair(request);
+    await requireClient(this.port, request);
+    const response = await this.port.discardHints({ ...pair, previewId });
     if (response.kind !== 'noResponse' || response.why !== 'unreachable') return respond(response);
     return { problem: { ...noResponseProblem(response.why), outcome: 'none' }, headers: {} };
   }

@@ -602,11 +602,12 @@ describe('a listing of atomic keys', () => {
     ]);
   });
 
-  it('is incomplete if a value cannot be read', async () => {
+  it('fails if a value cannot be read', async () => {
     const test = testApp();
     await send(test, 'PUT');
     test.port.up = 1;
-    expect(await list(test, 'values=1')).toMatchObject({ objects: [], complete: false });
+    const response = await send(test, 'GET', { path: '/v1/atomic/b?values=1' });
+    expect(await response.json()).toMatchObject({ status: 503, code: 'incomplete_listing' });
   });
 
   it.each([

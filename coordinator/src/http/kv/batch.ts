@@ -433,7 +433,8 @@ class BatchRun {
     const { representation } = result;
     const bytes = representation.parts.reduce((sum, { value }) => sum + value.length, 0);
     if (representation.status === 404) return new Failed(NOTHING_STORED, { context: representation.token });
-    return this.counted(valueJson(representation), bytes);
+    const json = valueJson(representation);
+    return this.counted(result.isPartial === true ? { ...json, degraded: true } : json, bytes);
   }
 
   /** Counts a get's result, whose values have so many bytes, against the limits of the response. */

@@ -63,7 +63,7 @@ export class BucketPropertiesHandler {
     request.change = properties;
     return uncachedReply(
       200,
-      documentOf(await this.options.buckets.change(bucket, { kind: 'replace', properties })),
+      documentOf(await this.options.buckets.change(bucket, { kind: 'replace', properties }, request)),
     );
   }
 
@@ -76,7 +76,11 @@ export class BucketPropertiesHandler {
     if (!parsed.success) throw refusalOf(parsed.error.issues[0]);
     this.validate(withoutNulls(parsed.data));
     request.change = parsed.data;
-    const entry = await this.options.buckets.change(bucket, { kind: 'patch', properties: parsed.data });
+    const entry = await this.options.buckets.change(
+      bucket,
+      { kind: 'patch', properties: parsed.data },
+      request,
+    );
     return uncachedReply(200, documentOf(entry));
   }
 
@@ -101,11 +105,6 @@ export class BucketPropertiesHandler {
 function bucketToChange(request: HttpRequest): string {
   const bucket = bucketInPath(request.path, BUCKETS_PREFIX);
   request.principal.authorize('admin', bucket);
-  if (request.header('if-match') !== undefined || request.header('if-none-match') !== undefined)
-    throw invalidParameter(
-      'condition',
-      'Bucket properties cannot be changed conditionally. Remove If-Match and If-None-Match.',
-    );
   return bucket;
 }
 

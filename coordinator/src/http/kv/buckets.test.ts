@@ -216,7 +216,7 @@ describe('bucket properties', () => {
     expect(test.port.keys).toBe(0);
     const headers = { ...JSON_HEADERS, 'if-none-match': '*' };
     const conditional = await test.app.request('/v1/buckets/b', { method: 'PUT', headers, body: '{"r":1}' });
-    expect(await problemOfResponse(conditional)).toMatchObject({ status: 400, reason: 'condition' });
+    expect(await problemOfResponse(conditional)).toMatchObject({ status: 400, reason: 'header' });
     await setProperties(test, { r: 1 });
     await setProperties(test, {});
     test.clock.ms += 40 * 86_400_000;
@@ -402,17 +402,9 @@ describe('last-write-wins buckets', () => {
     expect(await read.text()).toBe('c');
   });
 
-  it('If-None-Match: * passes when a delete has won in an lww bucket', async () => {
-    const test = await deleteWon();
-    expect((await put(test, 'first', { 'if-none-match': '*' })).status).toBe(204);
-    expect(await (await get(test)).text()).toBe('first');
-    expect((await put(test, 'second', { 'if-none-match': '*' })).status).toBe(412);
-  });
-
-  it('If-None-Match: * with an Idempotency-Key and the context of the 404 passes after a delete has won', async () => {
+  it('a put with an Idempotency-Key and the context of the 404 replaces the values after a delete has won', async () => {
     const test = await deleteWon();
     const headers = {
-      'if-none-match': '*',
       'circlet-context': context(await get(test)),
       'idempotency-key': '3',
     };
@@ -423,10 +415,11 @@ describe('last-write-wins buckets', () => {
   });
 
   it('one timeout covers all reads and writes of a conditional lww put', async () => {
-    const test = await deleteWon();
+    const test = await lastWins();
+    const headers = { 'circlet-context': context(await put(test, 'first')), 'if-match': '*' };
     test.port.actions.length = 0;
     test.port.actionMs = 300;
-    await put(test, 'first', { 'if-none-match': '*' }, '?timeout=1300');
+    await put(test, 'second', headers, '?timeout=1300');
     expect(test.port.actions).toMatchObject([
       { kind: 'read', deadlineMs: 1_300 },
       { kind: 'write', deadlineMs: 1_300 },
@@ -435,10 +428,9 @@ describe('last-write-wins buckets', () => {
 
   it('If-Match: * fails when a delete has won in an lww bucket', async () => {
     const test = await deleteWon();
-    expect((await put(test, 'again', { 'if-match': '*' })).status).toBe(412);
-    expect((await put(test, 'again', { 'if-match': '*', 'idempotency-key': '9' }, '?replace=1')).status).toBe(
-      412,
-    );
+    const headers = { 'circlet-context': context(await get(test)), 'if-match': '*' };
+    expect((await put(test, 'again', headers)).status).toBe(412);
+    expect((await put(test, 'again', { ...headers, 'idempotency-key': '9' })).status).toBe(412);
     expect((await get(test)).status).toBe(404);
   });
 
@@ -457,7 +449,10 @@ describe('last-write-wins buckets', () => {
     const test = await lastWins();
     expect((await put(test, 'a')).headers.get('etag')).not.toBeNull();
     expect((await put(test, 'b', keyed1)).headers.get('etag')).toBeNull();
-    expect((await put(test, 'c', { 'if-match': etag(await get(test)) })).status).toBe(204);
+    const read = await get(test);
+    expect((await put(test, 'c', { 'circlet-context': context(read), 'if-match': etag(read) })).status).toBe(
+      204,
+    );
   });
 
   it('a coordinator with stale bucket properties does not replace unread values', async () => {

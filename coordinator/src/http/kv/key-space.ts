@@ -22,7 +22,7 @@ export interface KeySpace {
 
 export type ListedValue =
   /** The JSON is built on demand, because a page without values only needs to know that the key exists. */
-  | { readonly kind: 'found'; readonly json: () => BatchResult }
+  | { readonly kind: 'found'; readonly json: () => BatchResult; readonly isPartial?: true | undefined }
   | { readonly kind: 'absent' }
   | { readonly kind: 'failed'; readonly problem: Problem };
 
@@ -46,7 +46,7 @@ export function objectKeySpace(service: ObjectService, buckets: Buckets): KeySpa
       });
       if (result.kind === 'failed') return result;
       if (result.kind !== 'representation' || result.representation.status === 404) return { kind: 'absent' };
-      return { kind: 'found', json: () => valueJson(result.representation) };
+      return { kind: 'found', json: () => valueJson(result.representation), isPartial: result.isPartial };
     },
   };
 }

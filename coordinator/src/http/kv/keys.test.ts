@@ -138,10 +138,14 @@ describe('key listings', () => {
     expect([...first.keys, ...keys]).toEqual(names);
   });
 
-  it('a listing reports the vnodes with too few owners as missing', async () => {
+  it('a listing fails if some vnodes have too few owners, and with r=1 reports them as missing', async () => {
     const test = await filled('a');
     test.port.missing = [3, 5];
-    expect(await page(test)).toMatchObject({ keys: ['a'], complete: false, missing: [3, 5] });
+    expect(await (await test.app.request('/v1/kv/b')).json()).toMatchObject({
+      status: 503,
+      code: 'incomplete_listing',
+    });
+    expect(await page(test, '?r=1')).toMatchObject({ keys: ['a'], complete: false, missing: [3, 5] });
   });
 
   it.each([

@@ -1,9 +1,12 @@
+import { ATOMIC_PREFIX } from '@circlet/shared/api/codes.ts';
+import { must } from '@circlet/shared/assert.ts';
 import type { BatchResult, Sibling } from '@circlet/shared/api/objects.ts';
 import { isQueueKey, LOCK_QUEUE_PREFIX } from '@circlet/shared/atomic/lock-format.ts';
 import { ListOrder, type ListRange } from '@circlet/shared/protocol/coordinator-node/list-order.ts';
 import { SMALL_BYTES_MAX, TIMEOUT_MS_MIN, VALUE_BYTES_MAX } from '@circlet/shared/protocol/limits.ts';
 import { type FullKey, splitKey } from '@circlet/shared/ring/key.ts';
 import { positionOf, vnodeOf } from '@circlet/shared/ring/position.ts';
+import type { Quorum } from '../../core/client.ts';
 import { downAfterOf, withTimeout } from '../../core/request/quorum.ts';
 import type { ListedKey } from '../../core/list/page.ts';
 import type { Admission } from '../../core/admission/admission.ts';
@@ -12,7 +15,8 @@ import { CLOCK_UNKNOWN } from '../../service/clock-unknown.ts';
 import { weightOfBytes, weightOfListing } from '../../core/admission/costs.ts';
 import type { HttpRequest } from '../request.ts';
 import { EncodedItem, listReply } from './json-list.ts';
-import type { KeySpace } from './key-space.ts';
+import type { KeySpace, ListedValue } from './key-space.ts';
+import { asDegraded } from './degraded.ts';
 import { bucketInPath } from '../parse/key-path.ts';
 import { BATCH_CONCURRENCY, SIBLINGS_RESPONSE_BYTES_MAX } from '../../service/limits.ts';
 import type { Client, CoordinatorPort } from '../../service/port.ts';
@@ -20,7 +24,7 @@ import { NOT_READY, type Problem, Refused } from '../../service/problems.ts';
 import { cursorOf, listRange } from '../parse/list-range.ts';
 import type { ListParams } from '../parse/quorum-params.ts';
 import { uncachedReply, type Reply } from '../reply.ts';
-import { EMPTY_END_WARNING, plusWarning } from './warnings.ts';
+import { EMPTY_END_WARNING } from './warnings.ts';
 
 export interface KeyListOptions {
   readonly port: CoordinatorPort;
@@ -71,7 +75,8 @@ export class KeyListHandler {
     await page.fill().finally(() => share.release());
     request.isIncomplete = page.missing.size > 0;
     request.demands = [{ bucket: name, weight: page.weight }];
-    return page.reply(name, params.end === '' ? EMPTY_END_WARNING : plusWarning(request.query));
+    const reply = page.reply(name, params.end === '' ? EMPTY_END_WARNING : undefined);
+    return page.isDegraded ? asDegraded(reply) : reply;
   }
 }
 
@@ -86,9 +91,10 @@ class Page {
   private readonly order: ListOrder;
   private readonly deadlineMs: number;
   private readonly items: PageItem[] = [];
+  /** The vnodes whose keys may be absent or outdated. Only a client that accepts gaps gets such a page. */
   readonly missing = new Set<number>();
-  /** Vnodes that fewer than R owners have listed. As in a get, that is a failure only if the client named R. */
-  private readonly belowQuorum = new Set<number>();
+  /** Fewer than R owners have answered for some keys, and fallbacks have made up the number. */
+  isDegraded = false;
   private bytes = 0;
   /** Set when overload ends the page early. */
   private isCutShort = false;
@@ -123,7 +129,7 @@ class Page {
       cursor: next === undefined ? null : cursorOf(next, params.reverse),
       complete: missing.size === 0,
       missing: [...missing].toSorted((a, b) => a - b),
-      degraded: [...this.belowQuorum].some((vnode) => !missing.has(vnode)) || undefined,
+      degraded: this.isDegraded || undefined,
       warning,
     };
     if (!params.values) return uncachedReply(200, { bucket, keys: items.map(({ key }) => key), ...rest });
@@ -191,9 +197,9 @@ class Page {
       this.client,
     );
     if (listing.kind === 'noResponse') throw new Refused(LISTING_PROBLEMS[listing.why]);
-    for (const vnode of listing.missing) this.belowQuorum.add(vnode);
-    for (const vnode of quorum.withoutOwners === 'fail' ? listing.missing : listing.unlisted)
-      this.missing.add(vnode);
+    const gaps = quorum.withoutOwners === 'fail' ? listing.missing : listing.unreadable;
+    for (const vnode of gaps) this.addGap(vnode);
+    this.isDegraded ||= listing.missing.length > gaps.length;
     this.next = listing.next;
     const names = listing.names.filter(({ key }) => this.isShown(key));
     const toRead = names.filter(({ key, isUnsure }) => isUnsure || this.needsValue(key));
@@ -231,6 +237,11 @@ class Page {
     }
   }
 
+  private addGap(vnode: number): void {
+    if (!this.params.acceptsGaps) throw new Refused(incompleteListing(this.space));
+    this.missing.add(vnode);
+  }
+
   /** The queues of locks are listed only under their own prefix. */
   private isShown(key: FullKey): boolean {
     return !isQueueKey(this.order.folderOf(key) ?? key) || this.params.prefix.startsWith(LOCK_QUEUE_PREFIX);
@@ -248,19 +259,21 @@ class Page {
       : { key: keyText(folder), isFolder: true, bytes: 0 };
   }
 
-  private async read({ key, mayBeOnlyClaimed }: ListedKey): Promise<KeyReadResult> {
-    const { values, readQuorum, degradedQuorum } = this.params;
+  private async read({ key }: ListedKey): Promise<KeyReadResult> {
+    const { values, quorum, readQuorum, acceptsGaps } = this.params;
     const { admission, port } = this.options;
     if (values && !admission.hasRoomForValues(this.share, this.share.bytes)) return 'overloaded';
-    const { ring } = port.cluster;
-    const vnode = ring && vnodeOf(positionOf(key), ring.vnodes);
-    const quorum = vnode !== undefined && this.missing.has(vnode) ? degradedQuorum : readQuorum;
-    const result = await this.space.read(key, withTimeout(quorum, this.leftMs), this.client);
+    const readWith = (each: Quorum): Promise<ListedValue> =>
+      this.space.read(key, withTimeout(each, this.leftMs), this.client);
+    let result = await readWith(readQuorum);
+    if (acceptsGaps && result.kind === 'failed' && result.problem.code !== 'overloaded')
+      result = await readWith(quorum);
     if (result.kind === 'absent') return undefined;
     if (result.kind === 'failed') {
       if (result.problem.code === 'overloaded') return 'overloaded';
-      if (vnode !== undefined) this.missing.add(vnode);
-      if (mayBeOnlyClaimed) return undefined;
+      this.addGap(vnodeOf(positionOf(key), must(port.cluster.ring, 'a listing has a topology').vnodes));
+    } else if (result.isPartial === true) {
+      this.isDegraded = true;
     }
     // Drop the value: a page without values can have ten thousand keys. After a failed read, an owner's word counts.
     if (!this.needsValue(key)) return this.bareItem(key);
@@ -274,6 +287,14 @@ class Page {
 }
 
 const UNREAD: BatchResult = { status: 503 };
+
+function incompleteListing({ prefix }: KeySpace): Problem {
+  const advice = prefix === ATOMIC_PREFIX ? '' : ', or send r=1 to list what the reachable replicas have';
+  return {
+    code: 'incomplete_listing',
+    detail: `Too few replicas of some keys answered, so the listing could lack keys or show deleted ones. Retry later${advice}.`,
+  };
+}
 
 const TOO_SLOW: Problem = {
   code: 'timeout',

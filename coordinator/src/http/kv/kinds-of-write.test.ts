@@ -17,10 +17,9 @@ describe.each(['siblings', 'lww'])('in a bucket with %s', (reconcile) => {
   it.each([
     ['', KEEP],
     ['', { ...KEEP, ...KEYED }],
-    ['', { ...KEEP, ...EXISTS }],
+    ['', { ...KEEP, ...EXISTS, 'circlet-context': 'of the value' }],
     ['r=1', { ...KEEP, ...EXISTS, 'circlet-context': 'of the value' }],
     ['replace=1', KEEP],
-    ['replace=1', { ...KEEP, ...EXISTS }],
     ['replace=1', { ...KEEP, ...KEYED, 'circlet-retry': 'true' }],
   ])('a put with "%s" and %o reads its key once', async (query, headers) => {
     const { port, put } = await bucket();
@@ -41,13 +40,6 @@ describe.each(['siblings', 'lww'])('in a bucket with %s', (reconcile) => {
     expect((await put('', { ...KEEP, ...KEYED })).headers.get('circlet-replayed')).toBe('true');
   });
 
-  // @rule 43
-  it('the retry of a conditional replace looks for its first attempt on all owners', async () => {
-    const { port, put } = await bucket();
-    await put('replace=1', { ...KEYED, 'if-none-match': '*', 'circlet-retry': 'true' });
-    expect(port.actions).toMatchObject([{ kind: 'read', quorum: { r: 3 } }, { kind: 'write' }]);
-  });
-
   // @rule 2
   it.each(['', 'replace=1'])(
     'a put with "%s" that keeps the TTL can be retried after it has created the key',
@@ -56,4 +48,12 @@ describe.each(['siblings', 'lww'])('in a bucket with %s', (reconcile) => {
       for (const _ of ['first', 'retry']) expect((await put(query, { ...KEEP, ...KEYED })).status).toBe(204);
     },
   );
+});
+
+// @rule 43
+it('the retry of a replace looks for its first attempt on all owners', async () => {
+  const { app, port } = testApp();
+  const headers = { ...KEYED, 'circlet-retry': 'true' };
+  await app.request('/v1/kv/b/k?replace=1', { method: 'PUT', body: 'v', headers });
+  expect(port.actions).toMatchObject([{ kind: 'read', quorum: { r: 3 } }, { kind: 'write' }]);
 });

@@ -390,10 +390,14 @@ describe('deletes', () => {
     expect(bodies.toSorted()).toEqual(['concurrent', 'true']);
   });
 
-  it('a delete ignores returnvalue=1 and returns 204', async () => {
+  it('a delete with returnvalue=1 is refused, and deletes nothing', async () => {
     const test = testApp();
     await put(test, 'x');
-    expect((await remove(test, {}, `${PATH}?returnvalue=1`)).status).toBe(204);
+    expect(await problemOfResponse(await remove(test, {}, `${PATH}?returnvalue=1`))).toMatchObject({
+      reason: 'returnvalue',
+      detail: expect.stringContaining('/v1/atomic'),
+    });
+    expect((await get(test)).status).toBe(200);
   });
 });
 
@@ -522,56 +526,57 @@ describe('causal contexts', () => {
 });
 
 describe('preconditions of a write', () => {
-  it('a put with If-None-Match: * succeeds only if the key has no live value', async () => {
+  it('a write with If-None-Match, or with If-Match and no context, is refused and pointed to atomic keys', async () => {
     const test = testApp();
-    expect((await put(test, 'one', { 'if-none-match': '*' })).status).toBe(204);
-    const refused = await put(test, 'two', { 'if-none-match': '*' });
-    expect(refused.status).toBe(412);
-    expect(await problemOfResponse(refused)).toMatchObject({
-      code: 'precondition_failed',
-      etag: etag(await get(test)),
-    });
-    await remove(test);
-    expect((await put(test, 'three', { 'if-none-match': '*' })).status).toBe(204);
-    expect(await (await get(test)).text()).toBe('three');
+    const first = await put(test, 'one');
+    for (const headers of [
+      { 'if-none-match': '*' },
+      { 'if-none-match': '*', 'circlet-context': context(first) },
+      { 'if-match': '*' },
+      { 'if-match': etag(first) },
+    ])
+      for (const response of [await put(test, 'two', headers), await remove(test, headers)])
+        expect(await problemOfResponse(response)).toMatchObject({
+          status: 400,
+          detail: expect.stringContaining('/v1/atomic'),
+        });
+    expect(await (await get(test)).text()).toBe('one');
   });
 
-  it('a write with a matching If-Match replaces the value without a context, and otherwise gets 412', async () => {
+  it('a write with a context and If-Match goes ahead if the tag matches, and otherwise gets 412', async () => {
     const test = testApp();
     const first = etag(await put(test, 'one'));
-    expect((await put(test, 'two', { 'if-match': first })).status).toBe(204);
+    const ifMatch = async (tags: (current: string) => string) => {
+      const read = await get(test);
+      return { 'circlet-context': context(read), 'if-match': tags(read.headers.get('etag') ?? '') };
+    };
+    expect((await put(test, 'two', await ifMatch(() => first))).status).toBe(204);
     expect(await (await get(test)).text()).toBe('two');
-    expect((await put(test, 'three', { 'if-match': first })).status).toBe(412);
-    expect((await put(test, 'four', { 'if-match': `, "zz" ,,${etag(await get(test))},` })).status).toBe(204);
-    expect((await put(test, 'five', { 'if-match': '*' })).status).toBe(204);
-    expect((await remove(test, { 'if-match': first })).status).toBe(412);
-    expect((await remove(test, { 'if-match': etag(await get(test)) })).status).toBe(204);
-    expect((await put(test, 'six', { 'if-match': '*' })).status).toBe(412);
+    expect((await put(test, 'three', await ifMatch(() => first))).status).toBe(412);
+    expect((await put(test, 'four', await ifMatch((tag) => `, "zz" ,,${tag},`))).status).toBe(204);
+    expect((await put(test, 'five', await ifMatch(() => '*'))).status).toBe(204);
+    expect((await remove(test, await ifMatch(() => first))).status).toBe(412);
+    expect((await remove(test, await ifMatch((tag) => tag))).status).toBe(204);
+    expect((await put(test, 'six', await ifMatch(() => '*'))).status).toBe(412);
   });
 
-  it('with an Idempotency-Key, a delete or an If-Match: * put needs a context', async () => {
+  it('with an Idempotency-Key, a delete needs a context', async () => {
     const test = testApp();
-    const held = context(await put(test, 'one'));
-    const conditional = { 'if-match': '*', 'idempotency-key': 'i' };
-    const refused = await put(test, 'two', conditional);
-    expect(refused.status).toBe(400);
-    expect(await problemOfResponse(refused)).toMatchObject({
+    await put(test, 'one');
+    expect(await problemOfResponse(await remove(test, { 'idempotency-key': 'i' }))).toMatchObject({
       code: 'invalid_parameter',
       reason: 'circlet_context',
     });
-    expect((await put(test, 'two', { ...conditional, 'circlet-context': held })).status).toBe(204);
-    expect(await (await get(test)).text()).toBe('two');
-    for (const headers of [conditional, { 'idempotency-key': 'i' }])
-      expect(await problemOfResponse(await remove(test, headers))).toMatchObject({
-        reason: 'circlet_context',
-      });
-    expect(await (await get(test)).text()).toBe('two');
+    expect(await (await get(test)).text()).toBe('one');
   });
 
   it('a weak ETag never matches on a write, and the refusal names the header with the strong one', async () => {
     const test = testApp();
-    const first = etag(await put(test, 'one'));
-    const refused = await put(test, 'two', { 'if-match': `W/${first}` });
+    const first = await put(test, 'one');
+    const refused = await put(test, 'two', {
+      'circlet-context': context(first),
+      'if-match': `W/${etag(first)}`,
+    });
     expect(await refused.json()).toMatchObject({
       status: 412,
       detail: expect.stringContaining('Circlet-ETag'),
@@ -660,18 +665,13 @@ describe('idempotency', () => {
 
   it('a retried conditional put passes again, although its first attempt changed the value', async () => {
     const test = testApp();
-    const headers = { 'if-none-match': '*', 'idempotency-key': '1' };
-    const first = await put(test, 'x', headers);
-    const again = await put(test, 'x', headers);
-    expect(again.status).toBe(204);
-    expect(etag(again)).toBe(etag(first));
-    const matching = { 'if-match': etag(first), 'idempotency-key': '2' };
+    const first = await put(test, 'x');
+    const matching = { 'circlet-context': context(first), 'if-match': etag(first), 'idempotency-key': '2' };
     expect((await put(test, 'y', matching)).status).toBe(204);
     expect((await put(test, 'y', matching)).status).toBe(204);
     expect(await (await get(test)).text()).toBe('y');
     // A different write with the same condition fails.
     expect((await put(test, 'z', { ...matching, 'idempotency-key': '3' })).status).toBe(412);
-    expect((await put(test, 'z', { ...headers, 'idempotency-key': '4' })).status).toBe(412);
   });
 
   it('a delete retried with its Idempotency-Key spares a value written since', async () => {
@@ -709,8 +709,8 @@ describe('idempotency', () => {
 
   it('reusing an Idempotency-Key with another If-Match gets 422', async () => {
     const test = testApp();
-    const conditional = async () => ({ 'idempotency-key': '1', 'if-match': etag(await get(test)) });
-    await put(test, 'old');
+    const headers = { 'idempotency-key': '1', 'circlet-context': context(await put(test, 'old')) };
+    const conditional = async () => ({ ...headers, 'if-match': etag(await get(test)) });
     expect((await put(test, 'x', await conditional())).status).toBe(204);
     expect((await put(test, 'x', await conditional())).status).toBe(422);
   });

@@ -12,6 +12,7 @@ import type { Quorum } from '../../core/client.ts';
 import { withTimeout } from '../../core/request/quorum.ts';
 import { encodeBodyHead } from '../../core/request/body.ts';
 import { CONFLICT_HEADER, conflictOf } from './conflict.ts';
+import { asDegraded } from './degraded.ts';
 import { filterReports, withExplanation } from './explained.ts';
 import { bucketOf, keyInPath } from '../parse/key-path.ts';
 import { type HttpLimits, SIBLINGS_RESPONSE_BYTES_MAX } from '../../service/limits.ts';
@@ -31,11 +32,11 @@ import {
   isMatch,
   isUnmodified,
   NOT_MATCHED,
+  objectWriteCondition,
   type ReadConditions,
   readConditions,
-  writeCondition,
 } from '../parse/preconditions.ts';
-import { invalidParameter, NOTHING_STORED } from '../../service/problems.ts';
+import { NOTHING_STORED } from '../../service/problems.ts';
 import type { HandlerResult } from '../problem-response.ts';
 import { type ObjectParams, objectParams } from '../parse/quorum-params.ts';
 import type { HeaderFields, Reply } from '../reply.ts';
@@ -112,13 +113,11 @@ export class ObjectHandler {
       reports,
     });
     const result = isSingle ? asSingle(found) : found;
-    return withExplanation(
-      request,
-      reports,
+    const response =
       this.conditionalResponse(conditions, result) ??
-        (isSingle ? conflictResponse(result) : undefined) ??
-        this.respond(request, key, result),
-    );
+      (isSingle ? conflictResponse(result) : undefined) ??
+      this.respond(request, key, result);
+    return withExplanation(request, reports, markedIfPartial(result, response));
   }
 
   async put(request: HttpRequest): Promise<HandlerResult> {
@@ -157,7 +156,7 @@ export class ObjectHandler {
       isRetry: head.replaces && isRetry(request),
       reports: head.reports,
     });
-    const response = this.respond(request, key, result);
+    const response = markedIfPartial(result, this.respond(request, key, result));
     if (latest.mayOverwrite && result.kind === 'done')
       response.headers['Circlet-Reconcile'] = LAST_WRITE_WINS;
     const warned = withWarning(metaWarning(meta), withExplanation(request, head.reports, response));
@@ -168,8 +167,6 @@ export class ObjectHandler {
   }
 
   async delete(request: HttpRequest): Promise<HandlerResult> {
-    // `returnvalue` is ignored: a delete leaves no value to return, and a 404 would suggest that nothing
-    // happened.
     const key = keyInPath(request.path, OBJECTS_PREFIX);
     authorize(request, 'write', key);
     const { buckets, service } = this.options;
@@ -181,7 +178,6 @@ export class ObjectHandler {
       method: 'DELETE',
       body: undefined,
       ttlSeconds: undefined,
-      returnValue: false,
       bytesMax: SIBLINGS_RESPONSE_BYTES_MAX,
       reconcile: rules.reconcile,
     });
@@ -198,8 +194,6 @@ export class ObjectHandler {
     const { reconcile } = rules;
     const { quorum, isExplained } = this.params(request, rules);
     if (isExplained) authorize(request, 'admin', key);
-    if (writeCondition(request) !== undefined)
-      throw invalidParameter('condition', 'A touch of an ordinary key takes no If-Match or If-None-Match.');
     const reports = isExplained ? [] : undefined;
     const result = await service.touch({
       client: request,
@@ -215,12 +209,12 @@ export class ObjectHandler {
   /** Validates the query and headers that puts and deletes share, before any of the body is read. */
   private parseWriteHead(request: HttpRequest, key: FullKey, rules: BucketRules): WriteHead {
     const { quorum, returnValue, replaces, isExplained } = this.params(request, rules);
-    const condition = writeCondition(request);
+    const condition = objectWriteCondition(request);
     // A condition reveals what is stored, so it needs the `read` right too.
     if (returnValue || condition !== undefined) authorize(request, 'read', key);
     if (isExplained) authorize(request, 'admin', key);
     const reports = isExplained ? [] : undefined;
-    const removesUnseen = request.method === 'DELETE' || replaces === true || condition?.kind === 'matches';
+    const removesUnseen = request.method === 'DELETE' || replaces === true || condition !== undefined;
     const token = nonEmptyContext(request.header('circlet-context'), removesUnseen);
     const clientContext = this.options.service.verifyContext(key, token);
     const idempotency = checkedIdempotency(
@@ -306,6 +300,10 @@ export class ObjectHandler {
 
 function authorize({ principal }: HttpRequest, right: Right, key: FullKey): void {
   principal.authorize(right, bucketOf(key));
+}
+
+function markedIfPartial(result: ObjectResult, response: HandlerResult): HandlerResult {
+  return result.kind === 'representation' && result.isPartial === true ? asDegraded(response) : response;
 }
 
 function afterWait(quorum: Quorum, rules: BucketRules): Quorum {

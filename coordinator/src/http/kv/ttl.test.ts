@@ -27,8 +27,9 @@ describe('expiry', () => {
     const gone = await get(test);
     expect((await problemOfResponse(gone)).code).toBe('not_found');
     expect(gone.headers.get('circlet-ttl')).toBeNull();
-    expect((await put(test, 'w', { 'if-match': '*' })).status).toBe(412);
-    expect((await put(test, 'w', { 'if-none-match': '*' })).status).toBe(204);
+    const seen = { 'circlet-context': gone.headers.get('circlet-context') ?? '' };
+    expect((await put(test, 'w', { ...seen, 'if-match': '*' })).status).toBe(412);
+    expect((await put(test, 'w', seen)).status).toBe(204);
     expect(await (await get(test)).text()).toBe('w');
   });
 

@@ -14,23 +14,18 @@ it('a sibling is reported only to a caller that may read, and only if its bucket
 });
 
 it.each([
-  ['prefix=New+Y', ['New+York'], expect.stringContaining('read as a plus')],
-  ['limit=9&prefix=New+Y', ['New+York'], expect.stringContaining('read as a plus')],
   ['prefix=New%2BY', ['New+York'], undefined],
   ['prefix=New%20Y', ['New York'], undefined],
   ['prefix=New+Y&form=1', ['New York'], undefined],
   ['end=', [], expect.stringContaining('empty end')],
-])(
-  'a listing warns only of a bare plus that stays a plus, and of an empty end: %s',
-  async (query, keys, warning) => {
-    const { app } = testApp();
-    for (const key of ['New%20York', 'New+York'])
-      await app.request(`/v1/kv/b/${key}`, { method: 'PUT', body: '' });
-    const page = JSON.parse(await (await app.request(`/v1/kv/b?${query}`)).text());
-    expect(page.keys).toEqual(keys);
-    expect(page.warning).toEqual(warning);
-  },
-);
+])('a listing warns only of an empty end: %s', async (query, keys, warning) => {
+  const { app } = testApp();
+  for (const key of ['New%20York', 'New+York'])
+    await app.request(`/v1/kv/b/${key}`, { method: 'PUT', body: '' });
+  const page = JSON.parse(await (await app.request(`/v1/kv/b?${query}`)).text());
+  expect(page.keys).toEqual(keys);
+  expect(page.warning).toEqual(warning);
+});
 
 const names = (count: number) => Array.from({ length: count }, (_, i) => `n-${i}`);
 
@@ -49,17 +44,8 @@ it.each([
   expect(Object.fromEntries((await app.request('/v1/kv/b/k')).headers)).toMatchObject(headers);
 });
 
-it.each([
-  ['PUT', 204],
-  ['GET', 404],
-])(
-  'a %s with an unknown Circlet-* header gets its %i, and a warning that omits the name',
-  async (method, status) => {
-    const response = await testApp().app.request('/v1/kv/b/k', {
-      method,
-      headers: { 'Circlet-TTL-Seconds': '5' },
-    });
-    expect(response.status).toBe(status);
-    expect(response.headers.get('circlet-warning')).toMatch(/^unknown_header: (?!.*seconds).*Circlet-TTL/i);
-  },
-);
+it('a get with an unknown Circlet-* header gets its response, and a warning that omits the name', async () => {
+  const response = await testApp().app.request('/v1/kv/b/k', { headers: { 'Circlet-TTL-Seconds': '5' } });
+  expect(response.status).toBe(404);
+  expect(response.headers.get('circlet-warning')).toMatch(/^unknown_header: (?!.*seconds).*Circlet-TTL/i);
+});

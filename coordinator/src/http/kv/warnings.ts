@@ -3,11 +3,8 @@ import type { Principal } from '../../auth/principal.ts';
 import type { BucketRules } from '../../service/buckets/buckets.ts';
 import type { ObjectResult } from '../../service/objects/contract.ts';
 import { bucketOf } from '../parse/key-path.ts';
-import { REQUEST_HEADERS } from '@circlet/shared/api/headers.ts';
 import type { Body } from '../../core/request/body.ts';
-import { isFormEncoded } from '../parse/query.ts';
 import type { HandlerResult } from '../problem-response.ts';
-import type { HttpRequest } from '../request.ts';
 
 /** Warns of a valid request that may not have the effect that its client expects. No warning repeats client input. */
 const WARNING_HEADER = 'Circlet-Warning';
@@ -56,28 +53,6 @@ export function metaWarning(meta: Body['meta']): string | undefined {
 
 export const EMPTY_END_WARNING =
   'No key is below an empty end. To list without an upper bound, leave end out.';
-
-const HEADER_PREFIX = 'circlet-';
-const KNOWN_HEADERS = new Set(REQUEST_HEADERS.map((name) => name.slice(HEADER_PREFIX.length).toLowerCase()));
-const UNKNOWN_HEADER_WARNING = `unknown_header: a Circlet-* header was ignored, because it is none of ${REQUEST_HEADERS.join(', ')} and Circlet-Meta-NAME`;
-
-/** Warns of a header such as `Circlet-TTL-Seconds`, whose sender believes that the value will expire. */
-export function headerWarning(request: HttpRequest): string | undefined {
-  const areKnown = request
-    .headersWithPrefix(HEADER_PREFIX)
-    .every(([name]) => KNOWN_HEADERS.has(name) || name.startsWith('meta-'));
-  return areKnown ? undefined : UNKNOWN_HEADER_WARNING;
-}
-
-/** `query` is still percent-encoded. Form encoders write a space as `+`, which is a plus without `form`. */
-export function plusWarning(query: string): string | undefined {
-  if (isFormEncoded(query)) return undefined;
-  const name = /(?:^|&)(key|prefix|start|end|delimiter)=[^&]*\+/.exec(query)?.[1];
-  return (
-    name &&
-    `The "+" in ${name} was read as a plus, not as a space. Write a space as %20 and a plus as %2B, or add form=1.`
-  );
-}
 
 export function withWarning(warning: string | undefined, response: HandlerResult): HandlerResult {
   if (warning === undefined) return response;

@@ -66,7 +66,6 @@ export class LockHandler {
       reserveMs: reserveMsOf(request, named),
       value: lockValueOf(request),
     };
-    if (request.isDisconnected) throw new Refused(LOCK_HELD);
     const result = action.waitMs > 0 ? await this.wait(request, name, action) : await this.run(name, action);
     const grant = grantIn(result);
     try {

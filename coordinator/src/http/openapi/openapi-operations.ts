@@ -96,6 +96,8 @@ export const HEADERS = {
     'The causal context: an opaque token, valid for this key only. Send the context that you read with your next write.',
   'Circlet-Conflict':
     'Why there are several values and what to do: the `reason` of a `Conflict`, a colon, and its `detail`.',
+  'Circlet-Degraded':
+    '`true` if fewer than R owners responded, and fallbacks stood in for the others. The response may lack an acknowledged write.',
   'Circlet-Explain': 'With `explain=1`: the replica calls behind the response, as an `Explanation` in JSON.',
   'Circlet-Reconcile':
     '`lww` if the coordinator has confirmed that the bucket lets the last write win, so that a put needs no context.',
@@ -131,11 +133,11 @@ export const HEADERS = {
   'Circlet-Sequence':
     'A whole number up to 2^48 - 1. With it, `Idempotency-Key` identifies a writer, which must have only one write of this key in flight. A higher number is a new write, the same number is a retry, and a lower number is rejected.',
   'Idempotency-Key':
-    '1 to 128 visible ASCII characters. Retries with the same value count as one write. Under `/v1/kv`, an unconditional delete, or a put with `If-Match: *`, then also needs `Circlet-Context`.',
+    '1 to 128 visible ASCII characters. Retries with the same value count as one write. Under `/v1/kv`, a delete then also needs `Circlet-Context`.',
   'If-Match':
-    'Proceed only if the current ETag is one of these. On a write to an atomic key, this is a compare-and-set, which also takes `revision=N` for a `Circlet-Revision`. Under `/v1/kv`, it only checks what the coordinator reads.',
+    'Proceed only if the current ETag is one of these. On a write to an atomic key, this is a compare-and-set, which also takes `revision=N` for a `Circlet-Revision`. Under `/v1/kv`, a write also needs `Circlet-Context`, and two writers can both pass.',
   'If-None-Match':
-    'On a get, respond `304` if the current ETag is one of these. On a write, only `*` is allowed, and not beside `If-Match`: write if the key has no live value.',
+    'On a get, respond `304` if the current ETag is one of these. On a write to an atomic key, only `*` is allowed, and not beside `If-Match`: write if the key has no live value.',
   'Content-Type': 'Stored with the value. Default `application/octet-stream`.',
   ETag: 'Identifies the set of siblings, including deletes. For an atomic key, identifies the write that last changed it.',
   'Circlet-ETag':
@@ -200,6 +202,15 @@ export const NAMED_SCHEMAS = [
 
 const KEY_PROBLEMS = ['invalid_key', 'invalid_parameter', 'invalid_context'] as const;
 const READ_PROBLEMS = ['quorum_unavailable', 'stale_replicas', 'overloaded', 'timeout', 'internal'] as const;
+const LISTING_PROBLEMS = [
+  'invalid_key',
+  'invalid_parameter',
+  'incomplete_listing',
+  'not_ready',
+  'overloaded',
+  'timeout',
+  'internal',
+] as const;
 const LOCK_PROBLEMS = [
   'invalid_key',
   'invalid_parameter',
@@ -244,13 +255,28 @@ const getDoc: OperationDoc = {
     200: {
       description:
         'The single live value, with its stored content type. Its metadata is in `Circlet-Meta-NAME` headers.',
-      headers: ['Circlet-Context', 'Circlet-TTL', 'Circlet-Expires', 'Circlet-ETag', 'ETag', 'Last-Modified'],
+      headers: [
+        'Circlet-Context',
+        'Circlet-Degraded',
+        'Circlet-TTL',
+        'Circlet-Expires',
+        'Circlet-ETag',
+        'ETag',
+        'Last-Modified',
+      ],
       content: 'bytes',
     },
     300: {
       description:
         'Several concurrent values: as JSON with `siblings` or `Accept: application/json`, and otherwise one part each, where `Circlet-Deleted: true` marks a concurrent delete.',
-      headers: ['Circlet-Conflict', 'Circlet-Context', 'Circlet-Siblings-Omitted', 'Circlet-ETag', 'ETag'],
+      headers: [
+        'Circlet-Conflict',
+        'Circlet-Context',
+        'Circlet-Degraded',
+        'Circlet-Siblings-Omitted',
+        'Circlet-ETag',
+        'ETag',
+      ],
       content: 'siblings',
     },
     304: {
@@ -258,6 +284,7 @@ const getDoc: OperationDoc = {
       headers: [
         'Circlet-Conflict',
         'Circlet-Context',
+        'Circlet-Degraded',
         'Circlet-TTL',
         'Circlet-Expires',
         'Circlet-ETag',
@@ -376,7 +403,6 @@ export const OPERATION_DOCS: Record<RouteId, OperationDoc> = {
       'Circlet-Sequence',
       'Circlet-Retry',
       'If-Match',
-      'If-None-Match',
       'traceparent',
     ],
     requestBody: 'bytes',
@@ -418,14 +444,7 @@ export const OPERATION_DOCS: Record<RouteId, OperationDoc> = {
     description:
       'Deletes the values that the context covers or, without a context, those that the coordinator reads. Concurrent writes survive.',
     query: 'object',
-    requestHeaders: [
-      'Circlet-Context',
-      'Idempotency-Key',
-      'Circlet-Sequence',
-      'If-Match',
-      'If-None-Match',
-      'traceparent',
-    ],
+    requestHeaders: ['Circlet-Context', 'Idempotency-Key', 'Circlet-Sequence', 'If-Match', 'traceparent'],
     responses: {
       204: {
         description: 'Deleted, or the key had no value.',
@@ -457,13 +476,17 @@ export const OPERATION_DOCS: Record<RouteId, OperationDoc> = {
     tag: 'objects',
     summary: 'List the keys of a bucket',
     description:
-      'Returns pages of keys in byte order or its reverse. No key appears twice. A key that exists throughout the listing is returned if a contacted owner has it; `missing` lists the vnodes with too few owners.',
+      'Returns pages of keys in byte order or its reverse. No key appears twice. A key that exists throughout the listing is returned if a contacted owner has it.',
     query: 'list',
     requestHeaders: ['traceparent'],
     responses: {
-      200: { description: 'A page of keys, which is empty for an unused bucket.', content: keysSchema },
+      200: {
+        description: 'A page of keys, which is empty for an unused bucket.',
+        headers: ['Circlet-Degraded'],
+        content: keysSchema,
+      },
     },
-    problems: ['invalid_key', 'invalid_parameter', 'not_ready', 'overloaded', 'timeout', 'internal'],
+    problems: LISTING_PROBLEMS,
   },
   batch: {
     tag: 'objects',
@@ -555,13 +578,13 @@ export const OPERATION_DOCS: Record<RouteId, OperationDoc> = {
     tag: 'atomic',
     summary: 'List the atomic keys of a bucket',
     description:
-      'Returns pages of keys in byte order or its reverse, from a majority of their owners. Each value is read linearizably, but a page is not a snapshot. `missing` lists the vnodes without a majority.',
+      'Returns pages of keys in byte order or its reverse, from a majority of their owners. Each value is read linearizably, but a page is not a snapshot.',
     query: 'atomicList',
     requestHeaders: ['traceparent'],
     responses: {
       200: { description: 'A page of keys, which is empty for an unused bucket.', content: atomicKeysSchema },
     },
-    problems: ['invalid_key', 'invalid_parameter', 'not_ready', 'overloaded', 'timeout', 'internal'],
+    problems: LISTING_PROBLEMS,
   },
   transaction: {
     tag: 'atomic',

@@ -4,12 +4,30 @@ import type { HttpRequest } from '../request.ts';
 import { type Problem, Refused, invalidParameter } from '../../service/problems.ts';
 
 /**
- * Parses the condition of a write (RFC 9110, section 13). On an atomic key it is a compare-and-set. On other
- * keys it is checked against what the coordinator reads: two writers that pass at the same moment both write,
- * as siblings. An unsupported condition is rejected, so that a client never mistakes an unguarded write for a
- * guarded one.
+ * Parses the condition of a write to an ordinary key, which is checked against what the coordinator reads. Two writers can
+ * pass at the same moment. With a context each replaces only what it has read, as it would without a condition. Any other
+ * condition would tell both that they had won.
  */
-export function writeCondition(request: HttpRequest): Condition | undefined {
+export function objectWriteCondition(request: HttpRequest): Condition | undefined {
+  const condition = writeCondition(request);
+  if (condition === undefined) return undefined;
+  if (condition.kind === 'absent')
+    throw invalidParameter(
+      'if_none_match',
+      'An ordinary key takes no If-None-Match on a write, because two writers could both find it absent. To create a key only once, use an atomic key under /v1/atomic.',
+    );
+  if (request.header('circlet-context') !== undefined) return condition;
+  throw invalidParameter(
+    'if_match',
+    'On an ordinary key, If-Match needs the Circlet-Context of the read, and two writers can still both pass. For compare-and-set, use an atomic key under /v1/atomic.',
+  );
+}
+
+/**
+ * Parses the condition of a write (RFC 9110, section 13). An unsupported condition is rejected, so that a client never
+ * mistakes an unguarded write for a guarded one.
+ */
+function writeCondition(request: HttpRequest): Condition | { readonly kind: 'absent' } | undefined {
   const ifMatch = request.header('if-match');
   const ifNoneMatch = request.header('if-none-match');
   rejectUnsupportedHeaders(request);
@@ -25,10 +43,7 @@ export function writeCondition(request: HttpRequest): Condition | undefined {
   );
 }
 
-/**
- * Also accepts `If-Match: revision=N`. A coordinator of 0.3.0 refuses that form, whereas it would ignore a new header
- * and write without the condition.
- */
+/** Parses the condition of a compare-and-set, which may also be `If-Match: revision=N`. */
 export function atomicWriteCondition(request: HttpRequest): AtomicCondition | undefined {
   const ifMatch = request.header('if-match');
   if (!ifMatch?.startsWith(REVISION) || request.header('if-none-match') !== undefined)

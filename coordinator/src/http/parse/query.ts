@@ -29,7 +29,7 @@ const MAY_BE_EMPTY = new Set(
 export function parseQuery(query: string): Record<string, string> {
   const parameters: Record<string, string> = Object.create(null);
   const names = new Set<string>();
-  for (const pair of (isFormEncoded(query) ? query.replaceAll('+', ' ') : query).split('&')) {
+  for (const pair of withSpaces(query).split('&')) {
     if (pair === '') continue;
     const equals = pair.indexOf('=');
     const name = decode(equals < 0 ? pair : pair.slice(0, equals));
@@ -46,9 +46,14 @@ export function parseQuery(query: string): Record<string, string> {
 /** An empty `form` counts, because a generated Go client sends the zero value in place of a default. */
 const FORM = /(?:^|&)form(?:=(?:1|[Tt]rue|TRUE)?)?(?:&|$)/;
 
-/** Returns whether the query says that it writes a space as `+`. */
-export function isFormEncoded(query: string): boolean {
-  return FORM.test(query);
+/** A form encoder writes a space as `+`, and a person at a shell means a plus. Either guess would list the wrong keys. */
+function withSpaces(query: string): string {
+  if (!query.includes('+')) return query;
+  if (FORM.test(query)) return query.replaceAll('+', ' ');
+  throw invalidParameter(
+    'plus',
+    'A "+" in the query could be a space or a plus. Write a space as %20 and a plus as %2B, or add form=1 if each "+" is a space.',
+  );
 }
 
 /** Returns undefined for a value that means the same as leaving the parameter out. */

@@ -38,14 +38,18 @@ export function objectParams(
   const rules = queryRulesFor(replicas);
   if (query === '' && bucketDefaults === NO_QUORUM_DEFAULTS) return rules.defaults;
   const schema = isRead(method) ? rules.objectGet : method === 'PUT' ? rules.objectPut : rules.object;
-  const parsed = schema.safeParse(parseQuery(query));
+  const parameters = parseQuery(query);
+  if ('returnvalue' in parameters && schema === rules.object)
+    throw invalidParameter(
+      'returnvalue',
+      'On an ordinary key only a PUT takes returnvalue; nothing was changed. To delete a value and get it back, use an atomic key under /v1/atomic.',
+    );
+  const parsed = schema.safeParse(parameters);
   if (!parsed.success) throw refusalOf(parsed.error.issues[0], schema);
-  const quorum = quorumOf({ ...bucketDefaults, ...parsed.data }, replicas);
-  const { returnvalue, explain } = parsed.data;
   return {
-    quorum,
-    returnValue: returnvalue === '1',
-    isExplained: explain === '1',
+    quorum: quorumOf({ ...bucketDefaults, ...parsed.data }, replicas),
+    returnValue: 'returnvalue' in parsed.data,
+    isExplained: parsed.data.explain === '1',
     replaces: 'replace' in parsed.data || undefined,
     isSingle: 'single' in parsed.data || undefined,
   };
@@ -103,8 +107,8 @@ export interface ListParams {
    * another listed.
    */
   readonly readQuorum: Quorum;
-  /** The quorum for the keys of a vnode that is already reported as missing: it settles for the reachable replicas. */
-  readonly degradedQuorum: Quorum;
+  /** The client has sent `r=1`, and takes what the reachable replicas have, even if a vnode has none. */
+  readonly acceptsGaps: boolean;
   /** These four have one character per byte. */
   readonly prefix: string;
   readonly start: string;
@@ -116,7 +120,7 @@ export interface ListParams {
   readonly values: boolean | 'meta';
 }
 
-/** Parses a listing's query. By default, a listing contacts a majority of each key's owners, or those that it can reach. */
+/** Parses a listing's query. By default, a listing needs as many nodes for each key as a get does. */
 export function listParams(query: string, replicas: number): ListParams {
   const rules = queryRulesFor(replicas);
   const parsed = rules.list.safeParse(parseQuery(query));
@@ -131,7 +135,7 @@ function listParamsOf(query: z.output<QueryRules['list']>, replicas: number): Li
   return {
     quorum,
     readQuorum: quorum.r < majority.r ? majority : quorum,
-    degradedQuorum: majority,
+    acceptsGaps: r === '1' || r === 'one',
     prefix,
     start,
     end,

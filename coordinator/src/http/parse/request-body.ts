@@ -3,7 +3,7 @@ import type { Admission } from '../../core/admission/admission.ts';
 import { CapacityShare } from '../../core/admission/capacity.ts';
 import type { Tenant } from '../../core/admission/tenant.ts';
 import { ByteAccumulator, NO_PREFIX } from './byte-accumulator.ts';
-import { Refused } from '../../service/problems.ts';
+import { CLIENT_GONE, Refused } from '../../service/problems.ts';
 
 /**
  * For each request with `Expect: 100-continue`, a function that sends the 100 response. It is called only
@@ -109,11 +109,6 @@ function tooLarge(bytesMax: number): Refused {
 const RETRIED_BYTES_PER_MS = (16 * 1024 * 1024) / 1_000;
 const RETRY_AFTER_MS_MAX = 10_000;
 
-/** Ends the handler of a closed connection. No client receives this problem. */
 function connectionClosed(): Refused {
-  return new Refused({
-    code: 'bad_request',
-    reason: 'aborted',
-    detail: 'The connection closed before the body was complete.',
-  });
+  return new Refused(CLIENT_GONE);
 }

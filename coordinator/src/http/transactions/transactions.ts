@@ -7,7 +7,7 @@ import { decodeBody } from '../../core/request/body.ts';
 import type { TransactionCommitted } from '../../core/transactions/contract.ts';
 import type { BucketRules, Buckets } from '../../service/buckets/buckets.ts';
 import type { HttpLimits } from '../../service/limits.ts';
-import { invalidParameter, NO_ROOM_FOR_RESPONSE, Refused, reportsOfFailure } from '../../service/problems.ts';
+import { NO_ROOM_FOR_RESPONSE, Refused, reportsOfFailure } from '../../service/problems.ts';
 import type {
   FailedTransaction,
   RequestedOperation,
@@ -120,15 +120,6 @@ export class TransactionHandler {
   }
 }
 
-/** Ignoring one of these would let a client believe that its keys are guarded, or will expire. */
-const HEADERS_OF_ONE_KEY = [
-  'If-Match',
-  'If-None-Match',
-  'If-Unmodified-Since',
-  'Circlet-Context',
-  'Circlet-TTL',
-];
-
 function parseTiming(request: HttpRequest): Timing {
   const { timeoutMs, isExplained } = atomicParams(request.query, request.method);
   checkBodyEncoding(request);
@@ -136,12 +127,6 @@ function parseTiming(request: HttpRequest): Timing {
 }
 
 function parseHead(request: HttpRequest): TransactionHead {
-  const stray = HEADERS_OF_ONE_KEY.find((name) => request.header(name.toLowerCase()) !== undefined);
-  if (stray !== undefined)
-    throw invalidParameter(
-      'header',
-      `A transaction takes no ${stray}. Each operation has its own condition and TTL in the body.`,
-    );
   const idempotency = checkedIdempotency(
     request.header('idempotency-key'),
     request.header('circlet-sequence'),

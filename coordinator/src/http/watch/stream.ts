@@ -4,7 +4,6 @@ import type { WatchEvent } from '../../core/watch/contract.ts';
 import { isCursor } from '../../core/watch/cursor.ts';
 import { invalidParameter, type Problem, problemOf, Refused } from '../../service/problems.ts';
 import type { WatchMetrics } from '../../telemetry/watch-metrics.ts';
-import { plusWarning, withWarning } from '../kv/warnings.ts';
 import { atomicBucketOf, bucketInPath, keyOfText } from '../parse/key-path.ts';
 import { keyBytes } from '../parse/list-range.ts';
 import { watchParams } from '../parse/quorum-params.ts';
@@ -58,7 +57,7 @@ export class StreamHandler {
     const target = parseTarget(request, route);
     authorizeWatch(request, target);
     const body = request.method === 'HEAD' ? null : this.stream(request, target, route);
-    return withWarning(plusWarning(request.query), { status: 200, headers: STREAM_HEADERS, body });
+    return { status: 200, headers: STREAM_HEADERS, body };
   }
 
   /** An EventSource gives up for good on any status but 200, so it gets a passing refusal as its stream's only event. */

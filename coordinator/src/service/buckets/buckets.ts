@@ -21,7 +21,7 @@ import {
   propertiesOf,
   type Registry,
 } from './registry.ts';
-import type { CoordinatorPort } from '../port.ts';
+import type { Client, CoordinatorPort } from '../port.ts';
 
 /** A bucket's properties in the form that request handlers use. */
 export interface BucketRules {
@@ -171,8 +171,8 @@ export class Buckets {
    * Changes a bucket's properties. The changes of one bucket take turns within this coordinator. Throws Refused,
    * whose `outcome` says whether the change may still take effect.
    */
-  async change(bucket: string, change: BucketChange): Promise<BucketEntry> {
-    const apply = (): Promise<BucketEntry> => this.apply(bucket, change);
+  async change(bucket: string, change: BucketChange, client?: Client): Promise<BucketEntry> {
+    const apply = (): Promise<BucketEntry> => this.apply(bucket, change, client);
     const applied = this.lastChanges.get(bucket)?.then(apply, apply) ?? apply();
     this.lastChanges.set(bucket, applied);
     try {
@@ -182,7 +182,11 @@ export class Buckets {
     }
   }
 
-  private async apply(bucket: string, change: BucketChange): Promise<BucketEntry> {
+  private async apply(
+    bucket: string,
+    change: BucketChange,
+    client: Client | undefined,
+  ): Promise<BucketEntry> {
     const { registry, clientContext } = await this.read(TIMEOUT_MS_DEFAULT).catch(nothingWritten);
     const nowMs = this.options.nowMs();
     if (nowMs === undefined) throw new Refused(CLOCK_UNKNOWN);
@@ -190,7 +194,7 @@ export class Buckets {
     const entry = entryAfter(before, change, Math.max(0, Math.floor(nowMs)));
     if (before.version === 0 && isEmpty(entry)) return before;
     const changed = withEntry(registry, entry);
-    await this.stored.write(changed, clientContext, TIMEOUT_MS_DEFAULT);
+    await this.stored.write(changed, clientContext, TIMEOUT_MS_DEFAULT, client);
     this.adopt(changed, this.options.monotonicMs());
     return entry;
   }

@@ -6,6 +6,7 @@ import { encodeBody, NO_META } from '../../core/request/body.ts';
 import { majorityOfOwners } from '../../core/request/quorum.ts';
 import type { ObjectService } from '../object-service.ts';
 import type { ClientContext } from '../objects/contract.ts';
+import type { Client } from '../port.ts';
 import { type Problem, Refused } from '../problems.ts';
 import {
   decodeRegistry,
@@ -74,10 +75,11 @@ export class StoredRegistry {
     registry: Registry,
     clientContext: ClientContext | undefined,
     timeoutMs: number,
+    client: Client | undefined,
   ): Promise<void> {
     const value = encodeRegistry(registry);
     const result = await this.options.service.write({
-      client: undefined,
+      client,
       principal: 'circlet',
       key: REGISTRY_KEY,
       quorum: this.quorum(timeoutMs, undefined),

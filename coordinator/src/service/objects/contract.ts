@@ -79,7 +79,7 @@ export type ObjectResult =
   | (WriteRemarks & {
       readonly kind: 'representation';
       readonly representation: Representation;
-      /** For a get: fewer than R owners have replied. */
+      /** Fewer than R owners have replied. */
       readonly isPartial?: true;
     })
   | (WriteRemarks & {

@@ -116,7 +116,7 @@ it.each([170, 450])(
     // The listing has a tenth of its timeout left when it goes on without them.
     world.tap({ kind: 'browse' }, { delayMs });
     world.run(3_950);
-    expect(page.response).toMatchObject({ unlisted: [], next: expect.any(Uint8Array) });
+    expect(page.response).toMatchObject({ unreadable: [], next: expect.any(Uint8Array) });
   },
 );
 

@@ -166,21 +166,16 @@ it('a reverse listing uses other owners than those of an earlier release, and ti
   expect((await cluster.list({ start: 'k118', r: 3 })).keys).toEqual(['k118', 'k119']);
 });
 
-it('with two of three nodes down, a listing at quorum has the keys of the third, and is incomplete', async () => {
+it('with two of three nodes down, a listing with r=1 has the keys of the third', async () => {
   const cluster = new Cluster(3, ['a', 'b/1', 'gone']);
   const { world } = cluster.story;
   cluster.remove('gone');
-  await cluster.http.request('/v1/atomic/bucket/lock', { method: 'PUT', body: 'v' });
   world.run(1_000);
   for (const name of ['n1', 'n2']) world.crash(name);
   world.run(5_000);
-  expect(await cluster.page({ r: 'quorum' })).toMatchObject({ keys: ['a', 'b/1'], complete: false });
-  expect(await cluster.page({ r: 'quorum', values: 'meta', delimiter: '/' })).toMatchObject({
+  expect(await cluster.page({ r: '1' })).toMatchObject({ keys: ['a', 'b/1'] });
+  expect(await cluster.page({ r: '1', values: 'meta', delimiter: '/' })).toMatchObject({
     objects: [{ key: 'a', bytes: 1 }],
     prefixes: ['b/'],
-    complete: false,
   });
-  // Only a majority can read an atomic key.
-  expect(await cluster.page({}, 'atomic')).toMatchObject({ keys: ['lock'], complete: false });
-  expect((await cluster.page({ values: 'meta' }, 'atomic')).objects).toEqual([{ key: 'lock', status: 503 }]);
 });

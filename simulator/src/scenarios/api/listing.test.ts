@@ -192,25 +192,14 @@ describe('listings over HTTP while nodes are down', () => {
       });
   });
 
-  it('a default listing is degraded with one owner, and incomplete with none or with an explicit quorum', async () => {
+  it('with one of three owners a default listing fails, and one with r=1 fails only if that owner is silent', async () => {
     const { world, put, list } = cluster();
     await put('/v1/kv/b/k?w=all');
     for (const node of ['n1', 'n2']) world.crash(node);
     world.run(5_000);
-    expect(await list('/v1/kv/b')).toMatchObject({ keys: ['k'], complete: true, degraded: true });
-    expect(await list('/v1/kv/b?r=quorum')).toMatchObject({ keys: ['k'], complete: false });
+    expect(await list('/v1/kv/b')).toMatchObject({ code: 'incomplete_listing', reason: 'nodes_down' });
+    expect(await list('/v1/kv/b?r=1')).toMatchObject({ keys: ['k'], complete: true });
     world.tap({ kind: 'listReply' }, 'drop');
-    expect(await list('/v1/kv/b')).toMatchObject({ keys: [], complete: false });
-  });
-
-  it('an incomplete listing leaves out an atomic key whose only write was refused', async () => {
-    const { world, put, list } = cluster();
-    await put('/v1/atomic/b/stored');
-    world.run(100);
-    world.tap({ kind: 'voteReply' }, 'drop');
-    await put('/v1/atomic/b/refused?timeout=400');
-    for (const node of ['n1', 'n2']) world.crash(node);
-    world.run(5_000);
-    expect(await list('/v1/atomic/b')).toMatchObject({ keys: ['stored'], complete: false });
+    expect(await list('/v1/kv/b?r=1')).toMatchObject({ code: 'timeout' });
   });
 });

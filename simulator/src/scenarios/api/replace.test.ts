@@ -205,16 +205,16 @@ describe('PUT with replace=1', () => {
   );
 
   it.each([{}, { reconcile: 'lww' }])(
-    'in a bucket with %j, a replace obeys conditions, keeps a TTL and refuses a context',
+    'in a bucket with %j, a replace keeps a TTL, and refuses a context and conditions',
     async (properties) => {
       const { p, q } = await cluster(properties);
-      const ifPresent = { ...ONCE, 'if-match': '*', 'circlet-ttl': 'keep' };
-      expect(await replace(p, 'Y', ifPresent)).toBe('412');
+      const keeping = { ...ONCE, 'circlet-ttl': 'keep' };
       await put(p, 'W');
       expect(await replace(p, 'X', { ...numbered(1), 'circlet-ttl': '60' })).toBe('204');
-      expect(await replace(p, 'Y', ifPresent)).toBe('204');
-      expect(await replace(q, 'Y', ifPresent)).toBe('204 replayed');
-      expect(await replace(p, 'Z', { 'if-none-match': '*' })).toBe('412');
+      expect(await replace(p, 'Y', keeping)).toBe('204');
+      expect(await replace(q, 'Y', keeping)).toBe('204 replayed');
+      for (const name of ['if-match', 'if-none-match'])
+        expect(await replace(p, 'Z', { [name]: '*' })).toBe('400');
       const found = await q.request(PATH);
       expect(await found.text()).toBe('Y');
       expect(found.headers.get('circlet-ttl')).toBe('60');
@@ -241,7 +241,9 @@ it('a get with single=1 ignores deletes and equal values, and reports other sibl
   expect(one.status).toBe(200);
   expect(await one.text()).toBe('X');
   expect(one.headers.get('circlet-ttl')).toBe('90');
-  expect(remarksOf(await put(p, 'Y', { 'if-match': one.headers.get('etag') ?? '' }))).toBe('204');
+  expect(remarksOf(await put(p, 'Y', { ...contextOf(one), 'if-match': one.headers.get('etag') ?? '' }))).toBe(
+    '204',
+  );
   await put(p, 'Y', { 'circlet-meta-by': 'another' });
   const several = await get();
   expect(await several.json()).toMatchObject({ status: 409, code: 'conflict', reason: 'concurrent_writes' });

@@ -1,4 +1,5 @@
 import type { AtomicResult } from '@circlet/coordinator/core/atomic/contract.ts';
+import type { Connection } from '@circlet/coordinator/core/request/origin.ts';
 import { must } from '@circlet/shared/assert.ts';
 import { TIMEOUT_MS_DEFAULT } from '@circlet/shared/protocol/limits.ts';
 import type { FullKey } from '@circlet/shared/ring/key.ts';
@@ -10,6 +11,7 @@ import { actionOf, atomicKeyNamed, type Writer } from '../atomic-calls.ts';
 import { Story } from '../story.ts';
 
 export interface CallOptions extends Partial<Writer> {
+  readonly client?: Connection;
   readonly timeoutMs?: number;
   /** How far the coordinator's clock is ahead of the true time. */
   readonly aheadMs?: number;
@@ -55,7 +57,13 @@ export class AtomicCalls {
         : { idempotencyKey, retryForMs, ...(sequence !== undefined && { sequence }) };
     const action = actionOf(this.world, command, writer);
     const call: Call = { result: undefined };
-    const request = { key: this.key, action, atMs: this.story.wallMs + aheadMs, timeoutMs };
+    const request = {
+      client: options.client,
+      key: this.key,
+      action,
+      atMs: this.story.wallMs + aheadMs,
+      timeoutMs,
+    };
     this.world.submitAtomic(via, request, ({ result }) => (call.result = result));
     return call;
   }

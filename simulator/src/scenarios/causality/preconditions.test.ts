@@ -16,9 +16,9 @@ describe('a retried conditional write that reads its own first attempt', () => {
   it('a retried conditional put does not supersede its own first attempt', () => {
     const story = new Story({ seed: 1, storage: 4 });
     const { world, A, C } = story;
-    story.written(story.put('p', 'V', { w: 3 }));
+    const context = story.written(story.put('p', 'V', { w: 3 }));
     story.settle();
-    const options = { idempotencyKey: 'i', condition: { kind: 'matches' as const, etags: ['*'] } };
+    const options = { idempotencyKey: 'i', context, condition: { kind: 'matches' as const, etags: ['*'] } };
     // The first coordinator crashes right after the lead commits.
     const led = world.tap({ from: A, to: 'p', kind: 'leadReply' }, 'watch');
     story.put('p', 'X', options);

@@ -79,7 +79,7 @@ describe('a superseded write whose duplicate attempt turns up later (rule 1)', (
     world.partition([A, 'q'], [B, C, D, E, 'p']);
     story.written(put);
     world.until(() => world.usable('q').length === 1, 5_000);
-    const read = story.found(story.get('q'));
+    const read = story.found(story.get('q', { r: 1 }));
     story.written(story.remove('q', { context: read.context, w: 1 }));
 
     world.heal();

@@ -59,7 +59,10 @@ describe.each(ROWS)('$storage nodes with N=$replicas and $down down', ({ storage
     story.world.run(TIMEOUT_MS_DEFAULT);
     story.written(story.put('p', 'latest', { context }));
     crashOwners(story);
-    expect(WORDS[story.found(story.get('q')).values.join()]).toBe(says.get);
+    const call = story.get('q');
+    const response = story.response(call);
+    const result = response.kind === 'failed' ? response.failure.code : story.found(call).values.join();
+    expect(WORDS[result]).toBe(says.get);
   });
 
   it(`a write to an atomic key ${says.atomic}`, () => {

@@ -32,7 +32,9 @@ describe('a write that is retried many times under its Idempotency-Key', () => {
     const story = new Story({ seed: 1, storage: 3, bytesMax: 2 * bytes });
     const { world, C } = story;
     const value = new Uint8Array(bytes - 1_000).fill(65);
-    const put = () => story.put('p', value, { condition: { kind: 'absent' }, idempotencyKey: 'k', w: 3 });
+    const context = story.written(story.put('p', 'first', { w: 3 }));
+    const condition = { kind: 'matches', etags: ['*'] } as const;
+    const put = () => story.put('p', value, { context, condition, idempotencyKey: 'k', w: 3 });
     story.written(put());
     world.crash(C);
     world.run(5_000);

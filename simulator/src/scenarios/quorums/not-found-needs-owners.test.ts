@@ -1,5 +1,5 @@
 // A fallback that holds nothing is no evidence that a key is absent (rule 7). If empty fallbacks counted
-// towards R, an existing key would read as 404, If-None-Match would pass, and a delete without a context
+// towards R, an existing key would read as 404, and a delete without a context
 // would delete nothing.
 //
 // The converse also holds: a write that exists only in hints must be found, although the owners know nothing
@@ -27,15 +27,11 @@ describe('reads that reach only one owner and empty fallbacks (rule 7)', () => {
     ['right after the partition', 0],
     ['after the coordinator has noticed the partition', 4_000],
   ] as const) {
-    it(`If-None-Match: * does not pass with one reachable owner, ${when}`, () => {
+    it(`a get finds the one reachable owner's value, but cannot report a key as missing, ${when}`, () => {
       const story = onlyC(4);
       story.world.run(waitMs);
-      const failure = story.failed(story.put('p', 'Y', { condition: { kind: 'absent' } }));
-      expect(failure).toMatchObject({ code: 'precondition_failed' });
-      const empty = story.anotherKey();
-      const blind = story.failed(story.put('p', 'Y', { key: empty, condition: { kind: 'absent' } }));
-      expect(blind).toMatchObject({ ...unavailable, outcome: 'none' });
-      expect(story.holds(story.C, empty)).toEqual([]);
+      expect(story.found(story.get('p')).values).toEqual(['X']);
+      expect(story.failed(story.get('p', { key: story.anotherKey() }))).toMatchObject(unavailable);
     });
 
     it(`a delete without a context fails with one reachable owner, ${when}`, () => {
@@ -69,7 +65,6 @@ describe('reads that reach only one owner and empty fallbacks (rule 7)', () => {
     story.written(story.remove('p', { context, w: 3 }));
     story.written(story.put('q', 'anew', { context, sloppy: false }));
     expect(story.failed(story.get('p'))).toMatchObject(unavailable);
-    expect(story.failed(story.put('p', 'Y', { condition: { kind: 'absent' } }))).toMatchObject(unavailable);
     expect(story.failed(story.remove('p'))).toMatchObject(unavailable);
   });
 
@@ -130,9 +125,6 @@ describe('a write that exists only in hints (rule 7)', () => {
     const { story } = writeOnlyInHints(12);
     story.world.run(3_000);
     expect(story.found(story.get('q')).values).toEqual(['X']);
-    expect(story.failed(story.put('q', 'Y', { condition: { kind: 'absent' } }))).toMatchObject({
-      code: 'precondition_failed',
-    });
   });
 
   it('a read with a context fails with stale_replicas only while no live node has the write', () => {
@@ -170,12 +162,16 @@ it('a delete without a context fails if only one stale owner replies, since it w
 it('a conditional write is not started when its read has used up the timeout', () => {
   const story = new Story({ seed: 2 });
   const { world, A, B, C } = story;
-  story.written(story.put('p', 'V', { w: 3 }));
+  const context = story.written(story.put('p', 'V', { w: 3 }));
   story.settle();
   const late = world.tap({ from: A, to: 'q', kind: 'readReply' }, 'hold');
   world.tap({ from: [B, C], to: 'q', kind: 'readReply' }, 'drop');
   const leads = world.tap({ from: 'q', kind: 'lead' }, 'watch');
-  const call = story.put('q', 'W', { timeoutMs: 1_000, condition: { kind: 'matches', etags: ['*'] } });
+  const call = story.put('q', 'W', {
+    timeoutMs: 1_000,
+    context,
+    condition: { kind: 'matches', etags: ['*'] },
+  });
   world.run(900);
   late.release();
   expect(['precondition_failed', 'quorum_unavailable']).toContain(story.failed(call).code);

@@ -2,6 +2,7 @@
 // have its lead reconfirm it (rule 8). These scenarios show that the response stays truthful when the lead
 // has lost the write or the write is superseded.
 
+import type { Context } from '@circlet/shared/causality/context.ts';
 import { describe, expect, it } from 'vitest';
 import type { ClientCall } from '../../world/call.ts';
 import { Story } from '../story.ts';
@@ -81,18 +82,22 @@ it('the retry of a superseded write succeeds although a reap round begins while 
 // @rule 8, 33
 describe('a write that replicates what it has read, when a reap round begins', () => {
   const timeoutMs = 60_000;
-  const create = { idempotencyKey: 'k', condition: { kind: 'absent' }, timeoutMs } as const;
+  const keyed = { idempotencyKey: 'k', condition: { kind: 'matches', etags: ['*'] }, timeoutMs } as const;
 
   /** Drops the request's copies, or their replies, until its coordinator is about to learn of the round. */
-  function interrupted(send: (story: Story) => ClientCall, lost: 'merge' | 'mergeReply' = 'merge') {
+  function interrupted(
+    send: (story: Story, first: Context) => ClientCall,
+    lost: 'merge' | 'mergeReply' = 'merge',
+  ) {
     const story = new Story({ seed: 5, storage: 3, repair: REPAIR, skew });
     const { world } = story;
     const key = story.anotherKey();
     story.written(story.remove('q', { key, context: story.written(story.put('q', 'dead', { key })) }));
-    story.written(story.put('q', 'V', create));
+    const first = story.written(story.put('q', 'first'));
+    story.written(story.put('q', 'V', { ...keyed, context: first }));
     world.run(62_000 - world.nowMs);
     const copies = world.tap({ [lost === 'merge' ? 'from' : 'to']: 'p', kind: lost }, 'drop');
-    const call = send(story);
+    const call = send(story, first);
     expect(world.until(() => world.newest?.reaping !== undefined, 50_000)).toBeDefined();
     expect(call.isDone).toBe(false);
     copies.stop();
@@ -122,7 +127,7 @@ describe('a write that replicates what it has read, when a reap round begins', (
   });
 
   it('the retry of a conditional put reads again, and counts once', () => {
-    const { story, call } = interrupted((each) => each.put('p', 'V', create));
+    const { story, call } = interrupted((each, context) => each.put('p', 'V', { ...keyed, context }));
     expect(story.response(call)).toMatchObject({ kind: 'written', isReplayed: true });
     expect(story.found(story.get('q', { r: 3 })).values).toEqual(['V']);
   });

@@ -429,9 +429,9 @@ describe('reap rounds (rule 8)', () => {
     const first = story.written(story.put('p', 'one', { w: 3 }));
     world.restart(A);
     world.run(3_000);
-    const gone = story.written(story.remove('p', { context: first, w: 3 }));
-    const condition = { kind: 'absent' } as const;
-    const put = () => story.put('p', 'two', { context: gone, condition, idempotencyKey: 'k', w: 3 });
+    const context = story.written(story.put('p', 'between', { context: first, w: 3 }));
+    const condition = { kind: 'matches', etags: ['*'] } as const;
+    const put = () => story.put('p', 'two', { context, condition, idempotencyKey: 'k', w: 3 });
     story.written(put());
     world.run(ROUND_MS / 2);
     expect(story.stateAt(A)?.pruned).toBeDefined();

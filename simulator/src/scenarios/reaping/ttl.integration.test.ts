@@ -54,14 +54,12 @@ describe('a value with a TTL (rule 21)', () => {
     expect(rows(story)).toEqual([0, 0, 0, 0]);
   });
 
-  it('a put with If-None-Match succeeds once the value has expired', () => {
+  it('a put with If-Match fails once the value has expired', () => {
     const story = expiring(3);
-    const condition = { kind: 'absent' } as const;
-    story.written(story.put('p', 'X', { w: 3, ttlSeconds: 30 }));
-    expect(story.failed(story.put('p', 'Y', { condition })).code).toBe('precondition_failed');
+    const condition = { kind: 'matches', etags: ['*'] } as const;
+    const context = story.written(story.put('p', 'X', { w: 3, ttlSeconds: 30 }));
     story.world.run(30_000);
-    story.written(story.put('p', 'Y', { condition }));
-    expect(story.found(story.get('q', { r: 3 }))).toMatchObject({ values: ['Y'], tombstones: 0 });
+    expect(story.failed(story.put('p', 'Y', { context, condition })).code).toBe('precondition_failed');
   });
 
   it('a sibling without a TTL outlives a sibling that expires and is reaped', () => {

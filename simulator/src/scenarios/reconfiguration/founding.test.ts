@@ -81,7 +81,7 @@ describe('founding (rule 12)', () => {
     world.restart(C);
     world.run(5_000);
     expect([A, B, C].filter(isReady(world))).toEqual([C]);
-    expect(story.found(story.get('q')).values).toEqual(['X']);
+    expect(story.found(story.get('q', { r: 1 })).values).toEqual(['X']);
   });
 
   it("replaying the third member's old signature does not let two empty members found a second cluster", () => {

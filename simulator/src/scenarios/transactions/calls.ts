@@ -1,3 +1,4 @@
+import type { Connection } from '@circlet/coordinator/core/request/origin.ts';
 import type {
   AttemptReport,
   SnapshotResult,
@@ -30,6 +31,7 @@ export function submit(
     ...times
   }: {
     readonly caller?: string | undefined;
+    readonly client?: Connection | undefined;
     readonly writer: Writer | undefined;
     readonly atMs: number;
     readonly timeoutMs: number;

@@ -56,7 +56,7 @@ export class TransactionStory {
 
   /** Sends a transaction, or a read if no key has a command. The result appears in the call as the world runs. */
   send(via: string, commands: Commands, options: CallOptions = {}): TransactionCall {
-    const { idempotencyKey, timeoutMs = TIMEOUT_MS_DEFAULT, aheadMs = 0, ...terms } = options;
+    const { idempotencyKey, client, timeoutMs = TIMEOUT_MS_DEFAULT, aheadMs = 0, ...terms } = options;
     const writer = idempotencyKey === undefined ? undefined : { idempotencyKey, ...terms };
     const operations = Object.entries(commands).map(([name, command]) => ({ key: this.key(name), command }));
     const call: TransactionCall = { result: undefined };
@@ -64,7 +64,7 @@ export class TransactionStory {
       this.world,
       via,
       operations,
-      { writer, timeoutMs, atMs: this.story.wallMs + aheadMs },
+      { writer, client, timeoutMs, atMs: this.story.wallMs + aheadMs },
       (result) => (call.result = result),
     );
     return call;

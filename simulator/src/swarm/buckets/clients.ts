@@ -250,7 +250,7 @@ function requestOf(
     ...(context !== undefined && { 'circlet-context': context }),
     ...(isKeyed && { 'idempotency-key': `i${id}` }),
     ...(isKeyed && isSequenced === true && { 'circlet-sequence': '1' }),
-    ...(isLast && !isDelete && condition === 'absent' && { 'if-none-match': '*' }),
+    ...(isLast && !isDelete && condition !== undefined && context !== undefined && { 'if-match': '*' }),
     ...(bucket !== 'switched' && !isDelete && ttlSeconds !== undefined && { 'circlet-ttl': `${ttlSeconds}` }),
   };
   return isDelete ? { method: 'DELETE', headers } : { method: 'PUT', headers, body: `w${id}` };
