@@ -140,7 +140,7 @@ const BREAKS: Record<Breakage, Break> = {
     });
   },
   'the backup job stops running': async (cluster) => {
-    expect(await cluster.circlet('backup', '--all', '--require-complete')).toMatchObject({ code: 0 });
+    expect(await cluster.circlet('backup', '--all')).toMatchObject({ code: 0 });
     const begun = new Date(Date.now() - 37 * 3_600_000).toISOString();
     for (const file of globSync(pathIn(cluster, 'backups/*/backup.json')))
       writeFileSync(file, JSON.stringify({ ...JSON.parse(readFileSync(file, 'utf8')), begun }));

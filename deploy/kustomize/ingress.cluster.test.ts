@@ -165,7 +165,7 @@ describe.runIf(NGINX)('behind nginx with the settings of the ingress component',
     async (_, isReused) => {
       const upstreams = [await dyingCoordinator(), port];
       const created = async (proxy: string, key: string) => {
-        const path = `/v1/kv/dying/${key}-${isReused}`;
+        const path = `/v1/atomic/dying/${key}-${isReused}`;
         if (isReused) await (await fetch(proxy + path)).text();
         const put = await fetch(proxy + path, {
           method: 'PUT',

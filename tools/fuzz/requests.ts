@@ -18,7 +18,7 @@ export function samples(context: string, cursor: string): readonly Sample[] {
       head: `PUT /v1/kv/b/k?w=2&returnvalue=1 HTTP/1.1\r\nCirclet-Context: ${context}\r\nIdempotency-Key: a\r\nCirclet-Meta-X: y\r\nCirclet-TTL: 60`,
       body: 'hello',
     },
-    { head: 'PUT /v1/kv/b/k HTTP/1.1\r\nContent-Type: text/plain\r\nIf-None-Match: *', body: 'sibling' },
+    { head: 'PUT /v1/kv/b/k HTTP/1.1\r\nContent-Type: text/plain', body: 'sibling' },
     {
       head: 'GET /v1/kv/b/k?r=quorum&timeout=500 HTTP/1.1\r\nAccept: multipart/mixed;q=0.9, */*;q=0.1',
       body: '',

@@ -115,11 +115,11 @@ def make_valid(case):
         headers.setdefault("Idempotency-Key", "acquisition")
     if "If-Match" in headers and case.method not in ("GET", "HEAD"):
         headers.pop("If-None-Match", None)
-    # These writes of ordinary keys need a context for their Idempotency-Key.
-    if case.path.startswith("/v1/kv/") and (
-        headers.get("If-Match") == "*" or (case.method == "DELETE" and "If-Match" not in headers)
-    ):
-        headers.pop("Idempotency-Key", None)
+    # A write of an ordinary key needs a context for a condition, and a delete also for an Idempotency-Key.
+    if case.path.startswith("/v1/kv/") and case.method in ("PUT", "DELETE"):
+        headers.pop("If-Match", None)
+        if case.method == "DELETE":
+            headers.pop("Idempotency-Key", None)
     # A deleted value cannot be returned to a retry, so the server refuses an Idempotency-Key here.
     if (
         case.path.startswith("/v1/atomic/")

@@ -365,7 +365,7 @@ describe('body limits and Expect', () => {
 /** Returns a put with this many headers, of which the last two matter. */
 function putWith(headers: number): string {
   const others = Array.from({ length: headers - 3 }, (_, i) => `a${i}: 1\r\n`).join('');
-  return `PUT /v1/kv/b/k HTTP/1.1\r\n${HOST}${others}If-Match: "a"\r\nContent-Length: 0\r\n\r\n`;
+  return `PUT /v1/atomic/b/k HTTP/1.1\r\n${HOST}${others}If-Match: "a"\r\nContent-Length: 0\r\n\r\n`;
 }
 
 describe('malformed HTTP', () => {
@@ -463,7 +463,7 @@ describe('malformed HTTP', () => {
     const running = await start();
     expect(problemIn(await exchange(running, putWith(257)))).toBe('431 headers_too_large');
     expect(problemIn(await exchange(running, putWith(256)))).toBe('412 precondition_failed');
-    expect(running.port.submitted).toHaveLength(1);
+    expect(running.port.atomicSubmitted).toHaveLength(1);
   });
 
   it('10 KiB of baggage and a malformed traceparent are ignored', async () => {

@@ -2853,7 +2853,6 @@ spec:
             - /app/cli/bin/circlet.mjs
             - backup
             - --all
-            - --require-complete
             env:
             - name: CIRCLET_ADMIN
               value: https://circlet-admin:8180

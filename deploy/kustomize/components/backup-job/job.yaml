@@ -29,7 +29,7 @@ spec:
           containers:
             - name: circlet
               image: circlet-coordinator
-              command: [node, /app/cli/bin/circlet.mjs, backup, --all, --require-complete]
+              command: [node, /app/cli/bin/circlet.mjs, backup, --all]
               env:
                 - name: CIRCLET_ADMIN
                   value: http://circlet-admin:8180

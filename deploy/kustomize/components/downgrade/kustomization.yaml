@@ -25,9 +25,3 @@ patches:
                 volumeMounts:
                   - { name: data, mountPath: /data }
                   - { name: tmp, mountPath: /tmp }
-  # That release refuses --require-complete.
-  - target: { kind: CronJob, name: circlet-backups }
-    patch: |-
-      - op: replace
-        path: /spec/jobTemplate/spec/template/spec/containers/0/command
-        value: [node, /app/cli/bin/circlet.mjs, backup, --all]

@@ -74,7 +74,7 @@ it('a restore works while a machine with a storage pod is dead', async ({ skip }
   await deploy(changes);
   const [lost] = await victims();
   const listing = await connected(`circlet put users ada Lovelace --replace >&2
-    circlet backup --all --require-complete
+    circlet backup --all
     circlet put users ada Byron --replace >&2`);
   const time = must(namesIn(listing).at(-1), 'a backup is listed');
   const NODE = must(lost.node, 'the pod has a machine');

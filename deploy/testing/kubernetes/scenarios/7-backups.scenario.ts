@@ -26,7 +26,7 @@ const KEEPS_TWO = { components: ['backup-s3', 'restore'], env: { CIRCLET_BACKUP_
 const WRITE = 'circlet put users ada Lovelace --replace; circlet put stock tea 10 --atomic';
 const DAMAGE = 'circlet delete users --all --yes; circlet put stock tea 999 --atomic';
 const READ = 'echo $(circlet ls users) $(circlet get stock tea --atomic)';
-const BACK_UP = 'circlet backup --all --require-complete';
+const BACK_UP = 'circlet backup --all';
 
 beforeEach(({ skip }) => {
   skip(!IS_OWN_CLUSTER, "only the harness's own pods reach an S3 server on this machine");
@@ -124,7 +124,7 @@ it('a backup in S3 undoes a delete, and restores three lost pods onto six', asyn
   expect(await circlet('get users ada')).toBe('Lovelace');
 
   // The restore must take the named backup, not the newest.
-  await circlet('put users ada Byron --replace; circlet backup --all --require-complete');
+  await circlet('put users ada Byron --replace; circlet backup --all');
   await sh(block('delete statefulset'));
   await expect.poll(() => logged('storage-0', 'founding_refused')).not.toEqual([]);
 
@@ -137,7 +137,7 @@ it('a backup in S3 undoes a delete, and restores three lost pods onto six', asyn
   await expectHealthy(6);
   expect(await circlet('get users ada')).toBe('Lovelace');
   await expectNoFailureDuring(async () => {
-    await circlet('backup --all --require-complete');
+    await circlet('backup --all');
     await apply({ ...restored, literals: literals.slice(1) });
     await expectHealthy(6);
   });

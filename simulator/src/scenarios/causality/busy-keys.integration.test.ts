@@ -189,7 +189,7 @@ describe('Circlet-Sequence', () => {
       for (let n = 1; n <= 4; n++)
         await call('PUT', { ...(await call('GET')).context, ...sequenced('a', n) }, `${n}`);
       const { context, headers } = await call('GET');
-      for (const more of [{}, context, { 'if-match': headers.get('etag') ?? '' }])
+      for (const more of [{}, context, { ...context, 'if-match': headers.get('etag') ?? '' }])
         expect((await call('PUT', { ...more, ...sequenced('a', 1) }, 'anew')).code).toBe('sequence_passed');
     });
   });
