@@ -38,9 +38,8 @@ export class Directory implements Repository {
   async write(path: string, chunks: Parameters<Repository['write']>[1], signal?: AbortSignal): Promise<void> {
     const unfinished = this.locationOf(stagedName(path) + UNFINISHED);
     const target = this.locationOf(path);
-    // Manifests hold no data, and are readable for monitoring.
     const file = await mkdir(this.root, { recursive: true })
-      .then(() => open(unfinished, 'w', path.endsWith('.json') ? 0o666 : 0o600))
+      .then(() => open(unfinished, 'w', 0o600))
       .catch((cause: unknown) => Promise.reject(this.unwritable(cause)));
     try {
       let unsynced = 0;
