@@ -2,7 +2,7 @@ import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { deadUrl, respond, silence } from '@circlet/cluster/testing/fault-proxy.ts';
 import { expect, test } from 'vitest';
-import { jsonOf, runCli, startCli } from '../testing/cli.ts';
+import { runCli, startCli } from '../testing/cli.ts';
 import { bucket, cluster, problem, proxy, useCluster } from '../testing/cluster.ts';
 import { callCli } from '../testing/in-process.ts';
 import { EXIT, EXIT_CODES_HELP } from './output/exit-codes.ts';
@@ -249,12 +249,15 @@ test('with two of three replicas stopped, each command that needs a quorum exits
   expect(await run('put', 'k', 'v')).toMatchObject(refused);
   expect(await run('get', 'k', '--atomic')).toMatchObject(refused);
   expect(await run('increment', 'k')).toMatchObject(refused);
-  const listed = await run('ls', '-o', 'json');
-  expect(listed.code).toBe(0);
-  expect(jsonOf(listed)).toMatchObject({ degraded: true });
-  expect(listed.stderr).toContain('recent writes may be missing');
+  expect(await run('get', 'k')).toMatchObject(refused);
+  expect((await run('get', 'k', '--r', '1')).stdout.toString()).toBe('1');
+  const incomplete = {
+    code: 5,
+    stdout: Buffer.alloc(0),
+    stderr: expect.stringContaining('incomplete_listing (503'),
+  };
+  expect(await run('ls', '--retry-for', '0s')).toMatchObject(incomplete);
+  expect(await run('ls', '--r', '1')).toMatchObject({ code: 0, stdout: Buffer.from('k\n') });
   expect((await run('ls', '--atomic', '--retry-for', '0s')).code).toBe(5);
-  const deleted = await run('delete', '--all', '--yes', '--retry-for', '0s', '-o', 'json');
-  expect(deleted.code).toBe(5);
-  expect(jsonOf(deleted)).toMatchObject({ deleted: 0, complete: false });
+  expect(await run('delete', '--all', '--yes', '--retry-for', '0s')).toMatchObject(incomplete);
 });

@@ -1,3 +1,4 @@
+import type { BatchResult } from './batch.ts';
 import { type Change, checkChange, checkChanged, isUnchanged, UNCHANGED } from './change.ts';
 import { Codec } from './codec.ts';
 import { deleteAll, type DeleteAllOptions } from './delete-all.ts';
@@ -18,10 +19,11 @@ import { checkName, keyPath } from './names.ts';
 import { withDefaults } from './query.ts';
 import { beforeWrite, type RawClient } from './raw.ts';
 import { abortable } from './transport/abort.ts';
+import type { SendOptions } from './transport/call.ts';
 import { withDeadline } from './transport/deadline.ts';
 import type { RetryPolicy } from './transport/retry.ts';
 import type { Session, Write } from './session.ts';
-import { haveEqualBytes, lastExpiryOf, liveOf } from './siblings.ts';
+import { combinesValues, haveEqualBytes, lastExpiryOf, liveOf } from './siblings.ts';
 import type { CallOptions, EntryToSet, ReadResult, Sibling, TtlOptions, ValueEntry } from './types.ts';
 import type { Bucket, BucketOptions, KeysOptions, TouchOptions, WriteOptions } from './bucket-types.ts';
 import { watchChanges } from './watch/changes.ts';
@@ -63,17 +65,19 @@ export class BucketHandle<T> implements Bucket<T> {
   }
 
   async get(key: string, options: CallOptions = {}): Promise<T | undefined> {
-    const read = await this.#client.session.read(this.name, key, withDefaults(this.#options, options));
-    return await this.#resolveComplete(key, read, options);
+    return await this.#resolveComplete(key, await this.#read(key, options), options);
   }
 
   async getEntry(key: string, options: CallOptions = {}): Promise<ValueEntry<T> | undefined> {
-    const read = await this.#client.session.read(this.name, key, withDefaults(this.#options, options));
-    return await this.#entryOf(key, read, options);
+    return await this.#entryOf(key, await this.#read(key, options), options);
   }
 
   async has(key: string, options: CallOptions = {}): Promise<boolean> {
-    const found = await this.#client.session.probe(this.name, key, withDefaults(this.#options, options));
+    const found = await this.#orFromOne(
+      options,
+      (each) => this.#client.session.probe(this.name, key, each),
+      (presence) => presence !== 'missing',
+    );
     // A merge may let a delete among the siblings win.
     if (found === 'siblings' && this.#options.merge !== undefined)
       return (await this.get(key, options)) !== undefined;
@@ -180,15 +184,10 @@ export class BucketHandle<T> implements Bucket<T> {
 
   async getMany(keys: Iterable<string>, options: CallOptions = {}): Promise<Map<string, T>> {
     const unique = distinct(keys);
-    const reads = await this.#client.session.readMany(
-      this.name,
-      unique,
-      withDefaults(this.#options, options),
-    );
+    const reads = await this.#readMany(unique, options);
     const values = new Map<string, T>();
     const errors = new Map<string, CircletError>();
-    for (const [at, key] of unique.entries()) {
-      const read = reads[at] as ReadResult | CircletError;
+    for (const [key, read] of reads) {
       const value =
         read instanceof CircletError
           ? read
@@ -224,6 +223,51 @@ export class BucketHandle<T> implements Bucket<T> {
   async deleteAll(options: DeleteAllOptions = {}): Promise<number> {
     // A read of one replica could miss a listed key, which would then count as deleted.
     return await deleteAll(this, { ...options, r: options.r ?? 'quorum' });
+  }
+
+  /** The options of a read. A handle with a merge asks one replica after the errors that are final here. */
+  #forRead(given: CallOptions): CallOptions & Required<Pick<SendOptions, 'isFinal'>> {
+    const options = withDefaults(this.#options, given);
+    const isFinal = (error: CircletError): boolean =>
+      combinesValues(this.#options.merge) && this.#client.session.mayReadOne(error, options);
+    return { ...options, isFinal };
+  }
+
+  /** One replica may have missed the key, so the first error stands unless that replica has a value. */
+  async #orFromOne<R>(
+    given: CallOptions,
+    read: (options: CallOptions & SendOptions) => Promise<R>,
+    hasValue: (result: R) => boolean,
+  ): Promise<R> {
+    const { isFinal, ...options } = this.#forRead(given);
+    try {
+      return await read({ ...options, isFinal });
+    } catch (error) {
+      if (!isFinal(asCircletError(error))) throw error;
+      const result = await read({ ...options, r: 1 });
+      if (!hasValue(result)) throw error;
+      return result;
+    }
+  }
+
+  #read(key: string, options: CallOptions): Promise<ReadResult> {
+    return this.#orFromOne(
+      options,
+      (each) => this.#client.session.read(this.name, key, each),
+      ({ siblings }) => siblings.length > 0,
+    );
+  }
+
+  /** Does for each key what `#read` does. */
+  async #readMany(keys: readonly string[], given: CallOptions): Promise<Map<string, BatchResult>> {
+    const { session } = this.#client;
+    const { isFinal, ...options } = this.#forRead(given);
+    const first = await session.readMany(this.name, keys, { ...options, isFinal });
+    const reads = new Map(keys.map((key, at) => [key, first[at] as BatchResult]));
+    const failed = keys.filter((_, at) => first[at] instanceof CircletError && isFinal(first[at]));
+    for (const [at, read] of (await session.readMany(this.name, failed, { ...options, r: 1 })).entries())
+      if (read instanceof CircletError || read.siblings.length > 0) reads.set(failed[at] as string, read);
+    return reads;
   }
 
   #forListing(given: KeysOptions): KeysOptions {

@@ -447,7 +447,7 @@ describe('when replicas are down', () => {
     expect((await failureOf(numbers.get('k'))).code).toBe('stale_replicas');
   });
 
-  it('all calls work with one replica down; with two down, writes and listings fail with the reason', async () => {
+  it('all calls work with one replica down; with two down, only a handle with a merge still reads', async () => {
     const numbers = connect({ url: cluster.url, retry: { attempts: 2, ...QUICK_RETRY } }).bucket<number>(
       'numbers',
     );
@@ -457,7 +457,12 @@ describe('when replicas are down', () => {
     expect(await all(numbers.keys())).toEqual(['k']);
 
     await cluster.stopReplica('storage-1');
-    expect(await numbers.get('k')).toBe(2);
+    expect((await failureOf(numbers.get('k'))).problem).toMatchObject({ ownersDown: true, got: 1 });
+    const merging = connect({ url: cluster.url }).bucket<number>('numbers', {
+      merge: (values) => Math.max(...values),
+    });
+    expect(await merging.get('k')).toBe(2);
+    expect((await failureOf(merging.get('new'))).code).toBe('quorum_unavailable');
     const refused = {
       code: 'quorum_unavailable',
       outcome: 'none',
@@ -475,11 +480,7 @@ describe('when replicas are down', () => {
     expect([...many.errors.values()]).toMatchObject([refused, refused]);
     expect((await failureOf(numbers.keys().next())).code).toBe('incomplete_listing');
     expect(await all(numbers.keys({ r: 1 }))).toEqual(['k']);
-    expect(await connect({ url: cluster.url }).raw.keyPage('numbers')).toMatchObject({
-      keys: ['k'],
-      degraded: true,
-    });
     await numbers.set('new', 4, { r: 1, w: 1 });
-    expect(await numbers.get('new')).toBe(4);
+    expect(await numbers.get('new', { r: 1 })).toBe(4);
   });
 });

@@ -52,9 +52,9 @@ function completePages(
   bucket: string,
   options: KeyPageOptions,
 ): AsyncGenerator<KeyPage, void, undefined> {
-  // The raw client has already retried every other error.
-  const delayMs = (failures: number, { code }: CircletError): number | undefined =>
-    code === 'incomplete_listing' ? retry.delayMs(failures) : undefined;
+  // The raw client has already retried every error, also a 503 `incomplete_listing`, but not a 200 that is incomplete.
+  const delayMs = (failures: number, { code, status }: CircletError): number | undefined =>
+    code === 'incomplete_listing' && status === undefined ? retry.delayMs(failures) : undefined;
   return pagesOf(
     (cursor, limit) =>
       withDeadline({ ...options, cursor, limit }, (bounded) =>

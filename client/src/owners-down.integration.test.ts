@@ -2,9 +2,9 @@ import { edit, type Fault, respond } from '@circlet/cluster/testing/fault-proxy.
 import { clusterForFile, proxyTo } from '@circlet/cluster/testing/fixtures.ts';
 import { expect, it } from 'vitest';
 import { failureOf, newBucket, QUICK_RETRY, union } from '../testing/helpers.ts';
-import { connect, type QuorumOptions } from './index.ts';
+import { connect, type QuorumOptions, type ReadResult } from './index.ts';
 
-const cluster = await clusterForFile();
+const [cluster, ofFive] = await Promise.all([clusterForFile(), clusterForFile({ replicaCount: 5 })]);
 
 const problemOf = (fields: object) => ({ code: 'timeout', status: 504, need: 2, ...fields });
 
@@ -63,4 +63,31 @@ it('in an lww bucket, a set settles for the owner that is not down, but an updat
   expect((await failureOf(writes.update())).outcome).toBe('none');
   await writes.set();
   expect(proxy.sent('PUT')).toHaveLength(1);
+});
+
+it('a listing that the coordinator refuses as incomplete gets the usual six attempts', async () => {
+  const proxy = await proxyTo(cluster.url);
+  proxy.fault = () => respond(503, { code: 'incomplete_listing' });
+  const keys = connect({ url: proxy.url, retry: QUICK_RETRY }).bucket(newBucket()).keys();
+  expect(await failureOf(keys.next())).toMatchObject({ code: 'incomplete_listing', retryable: true });
+  expect(proxy.seen).toHaveLength(6);
+});
+
+it('gets and batches say when fallbacks have made up their quorum', async () => {
+  const [{ raw }, bucket] = [connect({ url: ofFive.url }), newBucket()];
+  await raw.put(bucket, 'k', 'v', { w: 'all' });
+  const batching = connect({ url: ofFive.url, autoBatch: true }).raw;
+  const marks = async () => {
+    const reads = await Promise.all([
+      raw.get(bucket, 'k'),
+      batching.get(bucket, 'k'),
+      batching.get(bucket, 'k'),
+    ]);
+    const ofBatch = await raw.batch([{ op: 'get', bucket, key: 'k' }]);
+    return [...reads, ...ofBatch].map((read) => (read as ReadResult).degraded);
+  };
+  expect(await marks()).toEqual([undefined, undefined, undefined, undefined]);
+  const { preferenceList } = await raw.locate(bucket, 'k');
+  for (const { node } of preferenceList.slice(0, 2)) await ofFive.stopReplica(node);
+  expect(await marks()).toEqual([true, true, true, true]);
 });

@@ -29,6 +29,7 @@ const RESULT = {
   ...VALUE,
   'conflict?': CONFLICT,
   'context?': 'string',
+  'degraded?': 'boolean',
   'existed?': 'boolean',
   'revision?': 'string',
   'siblings?': [VALUE],
@@ -80,7 +81,7 @@ export function jsonOf(response: TransportResponse, shape: Shape, outcome?: Outc
   return json;
 }
 
-function headOf({ headers }: TransportResponse): WriteResult {
+function headOf({ headers }: TransportResponse): WriteResult & Pick<ReadResult, 'degraded'> {
   const explanation = asExplanation(parseJson(headers['circlet-explain']));
   const existed = headers['circlet-existed'];
   return {
@@ -88,6 +89,7 @@ function headOf({ headers }: TransportResponse): WriteResult {
     etag: etagOf(headers),
     traceId: headers['circlet-trace-id'],
     ...(explanation && { explanation }),
+    ...(headers['circlet-degraded'] === 'true' && { degraded: true }),
     ...(headers['circlet-replayed'] === 'true' && { replayed: true }),
     ...(headers['circlet-superseded'] === 'true' && { superseded: true }),
     ...revisionOf(headers['circlet-revision']),
@@ -206,6 +208,7 @@ function embeddedResult(response: Head, json: wire.BatchResult, hasValue: boolea
     omitted: json.siblingsOmitted ?? 0,
     ...(json.conflict && { conflict: json.conflict }),
     ...revisionOf(json.revision),
+    ...(json.degraded === true && { degraded: true }),
     ...(json.superseded === true && { superseded: true }),
     ...(json.replayed === true && { replayed: true }),
     ...(typeof json.existed === 'boolean' && { existed: json.existed }),

@@ -36,8 +36,13 @@ export class Session {
     return this.#withContext(bucket, key, (context) => this.#raw.get(bucket, key, { ...options, context }));
   }
 
-  probe(bucket: string, key: string, options: CallOptions): Promise<Presence> {
+  probe(bucket: string, key: string, options: CallOptions & SendOptions): Promise<Presence> {
     return this.#withContext(bucket, key, (context) => this.#raw.probe(bucket, key, { ...options, context }));
+  }
+
+  /** Returns whether a read failed although a replica replied, and the caller has not insisted on the others. */
+  mayReadOne({ problem }: CircletError, options: CallOptions): boolean {
+    return problem?.ownersDown === true && (problem.got ?? 0) > 0 && !this.#insistsOnOwners(options);
   }
 
   /** Whether the response to this client's latest put said that the bucket is `lww`. */
@@ -81,11 +86,16 @@ export class Session {
   #mayGoOn({ problem }: CircletError, options: CallOptions): boolean {
     // An `lww` bucket would lose a value that the read has missed, which only `set` intends.
     if (problem?.ownersDown !== true && problem?.reason !== 'lww_owners_down') return false;
-    const { r, pr, pw = 0, sloppy } = withDefaults(this.#defaults, options);
+    const { pw = 0 } = withDefaults(this.#defaults, options);
     // A write that needs more owners than have replied would be retried until they return.
     const ownersToWrite = pw === 'one' ? 1 : pw;
     const canWrite = typeof ownersToWrite === 'number' && ownersToWrite <= (problem.got ?? 0);
-    return r === undefined && pr === undefined && sloppy !== false && canWrite;
+    return canWrite && !this.#insistsOnOwners(options);
+  }
+
+  #insistsOnOwners(options: CallOptions): boolean {
+    const { r, pr, sloppy } = withDefaults(this.#defaults, options);
+    return r !== undefined || pr !== undefined || sloppy === false;
   }
 
   async #readOrAskOne(bucket: string, key: string, options: CallOptions & SendOptions): Promise<ReadResult> {

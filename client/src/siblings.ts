@@ -23,3 +23,15 @@ export function lastExpiryOf(siblings: readonly Sibling[]): Expiry {
     .at(-1);
   return { ttlSeconds: last?.ttlSeconds, expiresAt: last?.expiresAt };
 }
+
+/** A registered symbol, because an adapter may get a client from another copy of the package. */
+const KEEPS_NEWEST = Symbol.for('circlet.keepsNewest');
+
+/** Marks a merge that picks one value. It cannot mend a stale read later, so its handle never settles for one replica. */
+export function keepingNewest<Merge extends object>(merge: Merge): Merge {
+  return Object.assign(merge, { [KEEPS_NEWEST]: true });
+}
+
+export function combinesValues(merge: object | undefined): boolean {
+  return merge !== undefined && !(KEEPS_NEWEST in merge);
+}

@@ -166,6 +166,8 @@ export interface ReadResult extends WriteResult {
   readonly siblings: readonly Sibling[];
   /** The number of siblings that did not fit the response. The context does not cover them. */
   readonly omitted: number;
+  /** Fewer than R owners replied, and fallbacks made up the quorum, so the result can lack recent writes. */
+  readonly degraded?: true;
   /** Why there are several siblings: `concurrent_writes`, `reconciler_failed` or `reconciler_missing`. */
   readonly conflict?: { readonly reason: string; readonly detail: string };
 }
@@ -251,10 +253,10 @@ export interface KeyPage {
   readonly summaries: readonly KeySummary[];
   /** Undefined on the last page. A page can be empty and still have a cursor. */
   readonly cursor: string | undefined;
-  /** False when keys may be missing because too few replicas of the vnodes in `missing` answered. */
+  /** Only with `r: 1`: false when keys may be missing because too few replicas of the vnodes in `missing` answered. */
   readonly complete: boolean;
   readonly missing: readonly number[];
-  /** Set if no `r` was given and only a minority of some replicas answered, so the page can lack recent writes. */
+  /** Fewer than R owners of some keys replied, so the page can lack recent writes. */
   readonly degraded?: true;
   readonly traceId: string | undefined;
 }

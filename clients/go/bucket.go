@@ -97,8 +97,7 @@ func (b *Bucket[T]) writeOver(ctx context.Context, read state, r request) error 
 // With a merge, readForUpdate goes on without owners that are down: a value that they hold becomes a sibling.
 func (b *Bucket[T]) readForUpdate(ctx context.Context, key string) (state, error) {
 	r := b.request("GET", key)
-	isStrict := b.quorum["r"] != "" || b.quorum["pr"] != "" || b.quorum["sloppy"] == "false"
-	if isStrict || b.merge == nil {
+	if !b.maySkipOwners() {
 		return b.read(ctx, r)
 	}
 	r.isFinal = func(e *Error) bool { return e.ownersDown }

@@ -49,7 +49,7 @@ func (k *keys[T]) GetEntry(ctx context.Context, key string) (Entry[T], error) {
 
 // Has reports whether the key has a value, without downloading it.
 func (k *keys[T]) Has(ctx context.Context, key string) (bool, error) {
-	in, err := k.client.call(ctx, k.request("GET", key, IfAbsent()))
+	in, err := k.orFromOne(ctx, k.request("GET", key, IfAbsent()))
 	return err == nil && in.status != http.StatusNotFound, err
 }
 
@@ -204,8 +204,34 @@ func (k *keys[T]) read(ctx context.Context, r request) (state, error) {
 	return stateOf(r.names[1], in)
 }
 
+// maySkipOwners reports whether a merge mends what a read has missed, and the caller does not insist on a quorum.
+func (k *keys[T]) maySkipOwners() bool {
+	return k.merge != nil && k.quorum["r"] == "" && k.quorum["pr"] == "" && k.quorum["sloppy"] != "false"
+}
+
+// orFromOne settles for one replica if the other owners are down. Its "not found" is no proof.
+func (k *keys[T]) orFromOne(ctx context.Context, r request) (response, error) {
+	ctx, cancel := bounded(ctx)
+	defer cancel()
+	r.isFinal = func(e *Error) bool { return k.maySkipOwners() && e.ownersDown && e.got > 0 }
+	in, first := k.client.call(ctx, r)
+	if !r.isFinal(details(first)) {
+		return in, first
+	}
+	r.query["r"], r.isFinal = "1", nil
+	in, err := k.client.call(ctx, r)
+	if err == nil && in.status == http.StatusNotFound {
+		return in, first
+	}
+	return in, err
+}
+
 func (k *keys[T]) readWhole(ctx context.Context, key string) (state, error) {
-	s, err := k.read(ctx, k.request("GET", key))
+	in, err := k.orFromOne(ctx, k.request("GET", key))
+	if err != nil {
+		return state{}, err
+	}
+	s, err := stateOf(key, in)
 	if err == nil && s.SiblingsOmitted > 0 {
 		err = &Error{Code: "incomplete_siblings", Detail: "The key has too many siblings. Update or set it."}
 	}

@@ -2,6 +2,7 @@ import { setTimeout as delay } from 'node:timers/promises';
 import {
   afterForwarding,
   cutResponse,
+  edit,
   type Fault,
   type FaultProxy,
   loseResponse,
@@ -49,6 +50,17 @@ export const FORBIDDEN = problem(403, 'forbidden', { outcome: 'none' });
 /** A get to which only `got` owners replied. */
 const unanswered = (got: number, fields?: object): Fault =>
   problem(504, 'timeout', { need: 2, got, ...fields });
+
+/** Fails every read without `r=1`, as a coordinator does that reaches only one owner. */
+function loseOwners(proxy: FaultProxy): void {
+  const fields = { need: 2, got: 1, ownersDown: true };
+  const result = { status: 503, problem: { code: 'quorum_unavailable', ...fields } };
+  const failBatch = edit(({ results }: { results: unknown[] }) => ({ results: results.map(() => result) }));
+  proxy.fault = ({ method, query }) => {
+    if (query.get('r') === '1') return undefined;
+    return method === 'GET' ? problem(503, 'quorum_unavailable', fields) : failBatch;
+  };
+}
 
 export const soon = (check: () => unknown) => vi.waitFor(check, { timeout: 40_000, interval: 20 });
 const untilCurrent = (watch: Running) => soon(() => expect(watch.current).toBe(true));
@@ -449,10 +461,49 @@ export const SCENARIOS: Record<string, (stage: Stage) => Promise<void>> = {
     expect(await call('get', { merge: true })).toEqual([1, 2, 3]);
   },
 
+  async 'a read with a merge asks one replica if the other owners are down, but takes only a value from it'({
+    call,
+    proxy,
+  }) {
+    await call('set', { value: [1], ttl: 1000 });
+    loseOwners(proxy);
+    const reads = ['get', 'ttl', 'has', 'getMany'] as const;
+    const results = await Promise.all(reads.map((op) => call(op, { merge: true, keys: ['k'] })));
+    expect(results).toEqual([[1], expect.closeTo(1000, -3), true, { k: [1] }]);
+    // No read was repeated first.
+    expect(proxy.sent('GET').filter(({ query }) => !query.has('r')).length).toBeLessThanOrEqual(reads.length);
+    for (const op of reads)
+      await expectFailure(call(op, { merge: true, key: 'other', keys: ['k', 'other'] }), {
+        message: expect.stringContaining('quorum_unavailable'),
+      });
+  },
+
+  async 'a read without a merge or with a quorum does not settle for one replica, nor does a delete'({
+    call,
+    proxy,
+    inVain,
+  }) {
+    await call('set', { value: [1] });
+    loseOwners(proxy);
+    const quorums = [{ r: 'all' }, { pr: 'one' }, { sloppy: false }] as const;
+    const calls = [
+      call('get', inVain),
+      call('has', inVain),
+      call('delete', { ...inVain, merge: true }),
+      ...quorums.map((quorum) => call('get', { ...inVain, merge: true, quorum })),
+    ];
+    await Promise.all(calls.map((each) => expectFailure(each, { code: 'quorum_unavailable' })));
+    expect(proxy.seen.filter(({ query }) => query.get('r') === '1')).toEqual([]);
+  },
+
   async 'a listing requests an incomplete page again'({ call, proxy, bucket }) {
     await call('set', { value: 1 });
     const page = { bucket, keys: [], cursor: null, complete: false, missing: [0] };
-    proxy.failNext('GET', respond(200, page, { 'circlet-trace-id': '1' }));
+    proxy.failNext(
+      'GET',
+      respond(200, page, { 'circlet-trace-id': '1' }),
+      problem(503, 'incomplete_listing', {}),
+    );
     expect(await call('keys')).toEqual(['k']);
   },
 

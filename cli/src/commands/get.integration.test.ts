@@ -1,5 +1,6 @@
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
+import { edit, withHeaders } from '@circlet/cluster/testing/fault-proxy.ts';
 import { temporaryFolder } from '@circlet/shared/testing/temporary-folder.ts';
 import { afterEach, beforeEach, expect, test } from 'vitest';
 import { type CliResult, jsonOf, runCli, startCli } from '../../testing/cli.ts';
@@ -228,4 +229,15 @@ test('get prints no error when its reader closes the pipe early', async () => {
   const running = startCli(['get', '--url', proxy.url, bucket, 'k']);
   running.child.stdout?.destroy();
   expect(await running.done).toMatchObject({ code: 0, stderr: '' });
+});
+
+test('get and ls warn of a response that too few owners gave', async () => {
+  await client.put(bucket, 'k', 'v');
+  const warned = { code: 0, stderr: expect.stringContaining('may be missing') };
+  proxy.next(withHeaders({ 'circlet-degraded': 'true' }));
+  const read = await callCli(['get', bucket, 'k', '--url', proxy.url, '-o', 'json']);
+  expect(read).toMatchObject(warned);
+  expect(jsonOf(read)).toMatchObject({ status: 'value', degraded: true });
+  proxy.next(edit((page: object) => ({ ...page, degraded: true })));
+  expect(await callCli(['ls', bucket, '--url', proxy.url])).toMatchObject(warned);
 });

@@ -18,7 +18,7 @@ import {
   parseHeaderText,
 } from '../support/settings.ts';
 import { commandLine } from '../output/shell.ts';
-import { say, sayError, stdoutIsTerminal, writeData, writeJson } from '../output/terminal.ts';
+import { say, sayError, sayWarning, stdoutIsTerminal, writeData, writeJson } from '../output/terminal.ts';
 import { checkedName } from '../support/name-checks.ts';
 import { withRetry } from '../support/with-retry.ts';
 import { siblingTable } from '../output/sibling-table.ts';
@@ -59,6 +59,10 @@ async function get(bucket: string, key: string, options: Options): Promise<ExitC
   const attempt = async (): Promise<ReadResult> =>
     await client.get(bucket, key, { context: options.context, atomic: options.atomic });
   const result = await explaining(`read ${name}`, withRetry(attempt, options.retryFor));
+  if (result.degraded)
+    sayWarning(
+      'too few owners of this key were reachable, so a recent write may be missing. Use --sloppy false to make that an error.',
+    );
   const only = onlyValue(result);
   if (options.output !== undefined && only !== undefined) await writeOutputFile(options.output, only.value);
   if (options.o === 'json') await writeJson(documentOf(bucket, key, result));
@@ -119,6 +123,7 @@ export function documentOf(bucket: string, key: string, result: ReadResult): obj
     status: siblings.length === 0 ? 'missing' : onlyValue(result) === undefined ? 'siblings' : 'value',
     context: result.context ?? null,
     revision: result.revision?.toString(),
+    degraded: result.degraded,
     siblingsOmitted: omitted > 0 ? omitted : undefined,
     siblings: siblings.map((sibling) => ({
       etag: sibling.etag ?? null,

@@ -85,6 +85,7 @@ const OPTION_ADVICE: Readonly<Record<string, string>> = {
   unexpected_answer: 'Check that --url names a Circlet coordinator.',
   overloaded: 'With --retry-for 30s this command retries automatically.',
   quorum_unavailable: '"circlet status" shows which nodes are down.',
+  incomplete_listing: '"circlet status" shows which nodes are down.',
   timeout: 'A longer --timeout may help.',
 };
 

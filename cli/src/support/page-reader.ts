@@ -26,7 +26,7 @@ export class PageReader {
     this.#patience = patience;
   }
 
-  /** Returns an incomplete page when the time is up. */
+  /** When the time is up, it throws the coordinator's error, or returns an incomplete page if it got one, as with `--r 1`. */
   async read(bucket: string, query: KeyPageOptions, signal?: AbortSignal): Promise<KeyPage> {
     const attempt = async (): Promise<KeyPage> => {
       const page = await this.#client.keyPage(bucket, query);
@@ -50,7 +50,7 @@ export class PageReader {
     const onRetry = (error: CircletError): void => {
       if (this.#hasWarned) return;
       const cause =
-        error instanceof IncompletePage ? 'the owners of some keys' : `the cluster (${reasonOf(error)})`;
+        error.code === 'incomplete_listing' ? 'the owners of some keys' : `the cluster (${reasonOf(error)})`;
       sayWarning(`waiting for ${cause}. --retry-for sets how long.`);
       this.#hasWarned = true;
     };

@@ -5,7 +5,7 @@ import { connect } from '@circlet/client/index.ts';
 import { expect, it } from 'vitest';
 import { Items } from './items.ts';
 
-const { url } = await clusterForFile();
+const [{ url }, ofFive] = await Promise.all([clusterForFile(), clusterForFile({ replicaCount: 5 })]);
 const { raw } = connect({ url });
 const server = (through = url) => new Items(connect({ url: through }), 'cache');
 const set = (key: string, value: string) => server().set([{ key, value, ttlSeconds: undefined }]);
@@ -60,4 +60,18 @@ it('500 kB of random bytes fit as base64 under a long key, and 600 kB are refuse
   await set(key, value);
   expect(await server().getMany([key, `${key}k`])).toEqual([value, undefined]);
   await expect(set(key, randomBytes(600_000).toString('base64'))).rejects.toMatchObject({ status: 413 });
+});
+
+it('items stay readable while two of their owners are down, but not from one node alone', async () => {
+  const client = connect({ url: ofFive.url, retry: false });
+  const items = new Items(client, 'cache');
+  await client.raw.put('cache', 'k', 'v', { w: 'all' });
+  const [last, ...others] = (await client.raw.locate('cache', 'k')).preferenceList.map(({ node }) => node);
+  const reads = () => [items.get('k'), items.has('k'), items.getMany(['k']), items.texts.get('k')];
+  for (const node of others.slice(0, 2)) await ofFive.stopReplica(node);
+  expect(await Promise.all(reads())).toMatchObject([{ value: 'v' }, true, ['v'], 'v']);
+  for (const node of ofFive.replicas)
+    if (node !== last && !others.slice(0, 2).includes(node)) await ofFive.stopReplica(node);
+  await Promise.all(reads().map((read) => expect(read).rejects.toThrow('quorum_unavailable')));
+  expect((await client.raw.get('cache', 'k', { r: 1 })).siblings).toHaveLength(1);
 });

@@ -7,6 +7,7 @@ import type {
   Sibling,
   WriteOptions,
 } from '@circlet/client/index.ts';
+import { keepingNewest } from '@circlet/client/siblings.ts';
 import { isHashed, nameOf, rangeOf } from '../names.ts';
 import { codeOf } from '../options.ts';
 import { decode, encode, type Item } from './encoding.ts';
@@ -27,7 +28,10 @@ export class Items {
 
   constructor(client: Circlet, bucket: string) {
     this.#keepNewest = (name) => keepNewest(client.raw, bucket, name);
-    const texts = client.bucket(bucket, { format: 'text', merge: (values: string[]) => values.at(-1) });
+    const texts = client.bucket(bucket, {
+      format: 'text',
+      merge: keepingNewest((values: string[]) => values.at(-1)),
+    });
     // The newest value wins, so an update that went on without the key's owners would erase what they hold.
     const update: Bucket<string>['update'] = (key: string, change: never, options?: WriteOptions) =>
       // oxlint-disable-next-line typescript/no-unsafe-never -- `never` lets one function forward every overload.
@@ -36,8 +40,10 @@ export class Items {
     this.#bytes = client.bucket(bucket, {
       format: 'bytes',
       // The choice needs the siblings' metadata, and so a raw read. A key that has been deleted since was live at this read.
-      merge: async (values: Uint8Array[], { key, deleted }) =>
-        (await this.#keepNewest(key))?.value ?? (deleted ? undefined : values.at(-1)),
+      merge: keepingNewest(
+        async (values: Uint8Array[], { key, deleted }: { key: string; deleted: boolean }) =>
+          (await this.#keepNewest(key))?.value ?? (deleted ? undefined : values.at(-1)),
+      ),
     });
   }
 

@@ -1,4 +1,5 @@
 import type { Bucket, Circlet, CircletError, KeyChange, WatchStatus } from '@circlet/client/index.ts';
+import { keepingNewest } from '@circlet/client/siblings.ts';
 import { isHashed, rangeOf } from '../names.ts';
 import { warn } from '../warn.ts';
 import { decode } from './encoding.ts';
@@ -24,7 +25,10 @@ export class Watcher {
   constructor(client: Circlet, bucket: string, prefix: string, listener: Listener) {
     this.#prefix = prefix;
     this.#listener = listener;
-    const bytes = client.bucket(bucket, { format: 'bytes', merge: (values: Uint8Array[]) => values.at(-1) });
+    const bytes = client.bucket(bucket, {
+      format: 'bytes',
+      merge: keepingNewest((values: Uint8Array[]) => values.at(-1)),
+    });
     this.ready = new Promise((resolve) => void this.#follow(bytes, resolve));
   }
 

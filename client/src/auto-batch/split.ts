@@ -79,6 +79,7 @@ function responseOf(result: wire.BatchResult, batch: TransportResponse): Transpo
     'last-modified': lastModified && new Date(lastModified).toUTCString(),
     'circlet-ttl': result.ttlSeconds,
     'circlet-expires': result.expiresAt,
+    'circlet-degraded': result.degraded,
     'circlet-replayed': result.replayed,
     'circlet-superseded': result.superseded,
     'circlet-existed': result.existed,

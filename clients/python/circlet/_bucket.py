@@ -59,8 +59,7 @@ class AsyncBucket(_Keys[V]):
 
     async def _read_for_update(self, key: str, end: float) -> State:
         """With a merge, goes on without owners that are down: a value that they hold becomes a sibling."""
-        is_strict = "r" in self._quorum or "pr" in self._quorum or self._quorum.get("sloppy") is False
-        if is_strict or not self._values.merge:
+        if not self._may_skip_owners():
             return await self._read(key, end)
         for quorum in (None, 1):
             request = Request("GET", self._path(key), self._quorum | {"r": quorum})

@@ -152,12 +152,12 @@ class _Keys(ABC, Generic[V]):
 
     async def get_entry(self, key: str, *, deadline: float | None = None) -> Entry[V] | None:
         """Returns the value with its version and the time that it has left."""
-        return self._entry(await self._read(key, self._http.end(deadline)))
+        return self._entry(await self._get(key, self._http.end(deadline)))
 
     async def has(self, key: str, *, deadline: float | None = None) -> bool:
         """Returns whether the key has a value, without downloading it."""
         request = self._request("GET", key, {"If-None-Match": "*"})
-        return (await self._send(request, self._http.end(deadline))).status_code != 404
+        return (await self._or_from_one(request, self._http.end(deadline))).status_code != 404
 
     async def get_many(self, keys: Iterable[str], *, deadline: float | None = None) -> dict[str, V]:
         """Returns the values of the keys that have one, or raises `BatchError`. It is not a snapshot."""
@@ -419,6 +419,30 @@ class _Keys(ABC, Generic[V]):
     async def _read(self, key: str, end: float) -> State:
         return state_of(await self._send(self._request("GET", key), end))
 
+    async def _get(self, key: str, end: float) -> State:
+        return state_of(await self._or_from_one(self._request("GET", key), end))
+
+    def _may_skip_owners(self) -> bool:
+        """A merge mends what a read has missed, unless the caller insists on a quorum."""
+        is_strict = "r" in self._quorum or "pr" in self._quorum or self._quorum.get("sloppy") is False
+        return self._values.merge is not None and not is_strict
+
+    async def _or_from_one(self, request: Request, end: float) -> httpx.Response:
+        """Settles for one replica if the other owners are down. Its "not found" is no proof."""
+        if not self._may_skip_owners():
+            return await self._send(request, end)
+        request.is_final = lambda error: bool(error.problem.get("ownersDown") and error.problem.get("got"))
+        try:
+            return await self._send(request, end)
+        except CircletError as error:
+            if not request.is_final(error):
+                raise
+            of_one = Request("GET", request.path, request.query | {"r": 1}, request.headers)
+            response = await self._send(of_one, end)
+            if response.status_code == 404:
+                raise
+            return response
+
     async def _read_many(self, keys: list[str], end: float) -> dict[str, State | CircletError]:
         states: dict[str, State | CircletError] = {}
         is_atomic = self._kind == "atomic"
@@ -441,7 +465,7 @@ class _Keys(ABC, Generic[V]):
                     states[key] = state
         # A single get is retried, and has room for more siblings.
         rest = [key for key in keys if key not in states]
-        return states | await self._each(rest, lambda key: self._read(key, end))
+        return states | await self._each(rest, lambda key: self._get(key, end))
 
     async def _each(
         self, keys: list[str], call: Callable[[str], Awaitable[D]]

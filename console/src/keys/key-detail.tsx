@@ -15,7 +15,7 @@ import { Live } from './live.tsx';
 import { LockNotice } from './lock.tsx';
 import { Name } from './names.tsx';
 import { OtherKey } from './other-kind.tsx';
-import { Replicas, ShortQuorum } from './replicas.tsx';
+import { Replicas } from './replicas.tsx';
 import { Siblings } from './siblings.tsx';
 import { deleteKey, isConflict, putKey, type Read, readKey, stateOf } from './store.ts';
 import { useWrite } from './use-write.ts';
@@ -89,7 +89,11 @@ export function KeyDetail({ name, onWritten }: KeyDetailProps): VNode {
             )}
           </Notice>
         )}
-        {load.data?.explanation && <ShortQuorum explanation={load.data.explanation} />}
+        {load.data?.degraded && (
+          <Notice tone="warn" title="This may be stale.">
+            Too few of the key's owners answered, so fallbacks made up the quorum.
+          </Notice>
+        )}
         <Loaded load={load} what="the key">
           {(read) => (
             <Versions

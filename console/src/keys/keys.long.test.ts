@@ -62,6 +62,17 @@ describe.skipIf(NO_CHROMIUM)("the console's keys", () => {
       .toEqual(['k cannot be read']);
   });
 
+  it('a value that too few owners gave is marked', async () => {
+    await raw.put('degraded', 'k', 'v');
+    const page = await open(linkTo({}));
+    await page.route('**/v1/kv/degraded/k*', async (route) => {
+      const response = await route.fetch();
+      await route.fulfill({ response, headers: { ...response.headers(), 'circlet-degraded': 'true' } });
+    });
+    await page.goto(linkTo({ bucket: 'degraded', key: 'k' }));
+    await expect.poll(() => page.getByText('This may be stale.').count(), PATIENCE).toBe(1);
+  });
+
   it('a lock shows its value and waiters, and its bucket accounts for the queue', async () => {
     const locks = () => connect({ url: cluster.url }).atomic('locked');
     const held = await locks().lock('job', { value: `<b>ada</b>${'x'.repeat(2_000)}` });
@@ -436,7 +447,10 @@ describe.skipIf(NO_CHROMIUM)("the console's keys", () => {
 
     await cluster.stopReplica('storage-2');
     await button(page, 'Reload').click();
-    await page.getByText('only 1 replica answered').waitFor();
+    await page.getByText(/Could not (load|refresh) the key/).waitFor();
+    await page.getByText(/2 replicas.* but 1 /).waitFor();
+    await page.goto(linkTo({ bucket: 'users', atomic: '1' }));
+    await page.getByText('Too few replicas of some keys answered').waitFor();
     await page.goto(linkTo({ bucket: 'users' }));
     await page.getByText('This list may be stale.').waitFor();
     expect(await listed(page)).toContain('carol');

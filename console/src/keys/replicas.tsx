@@ -22,8 +22,6 @@ const ANSWERS: Readonly<Record<string, string>> = {
   suspect: 'has a row that may lack writes',
 };
 
-const COUNTED = ['state', 'digest', 'absent'];
-
 const SKIPS: Readonly<Record<string, string>> = {
   missing: 'not on the bus',
   silent: 'silent',
@@ -75,20 +73,6 @@ export function Replicas({ name: { bucket, key, atomic }, explanation }: Replica
         Trace <TraceLink id={traceId} />
       </p>
     </Card>
-  );
-}
-
-/** Warns if fewer replicas answered than the quorum needs, which a sloppy read accepts. */
-export function ShortQuorum({ explanation }: Pick<ReplicasProps, 'explanation'>): VNode | null {
-  const read = explanation.operations.at(-1);
-  if (read?.does !== 'read') return null;
-  const counted = read.calls.filter(({ outcome }) => COUNTED.includes(outcome ?? ''));
-  const answered = new Set(counted.map(({ node }) => node)).size;
-  if (answered >= read.need) return null;
-  return (
-    <Notice tone="warn" title="This may be stale.">
-      The quorum is {read.need}, but only {plural(answered, 'replica')} answered.
-    </Notice>
   );
 }
 

@@ -59,8 +59,11 @@ export async function listKeys(
   // Atomic keys are always listed by a majority.
   if (atomic) return await fullPage(raw, bucket, options);
   // One owner alone may not have a key that was just written.
-  const listing = await fullPage(raw, bucket, { ...options, r: 'quorum' });
-  return listing.missing === 0 ? listing : await fullPage(raw, bucket, { ...options, r: 1 });
+  const listing = await fullPage(raw, bucket, { ...options, r: 'quorum' }).catch((error: unknown) => {
+    if (error instanceof CircletError && error.code === 'incomplete_listing') return undefined;
+    throw error;
+  });
+  return listing?.missing === 0 ? listing : await fullPage(raw, bucket, { ...options, r: 1 });
 }
 
 /** Follows cursors until a page is full, since the API may return a short or empty one before the end. */
