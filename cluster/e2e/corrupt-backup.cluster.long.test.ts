@@ -1,11 +1,15 @@
 import { connect } from '@circlet/client/index.ts';
 import { must } from '@circlet/shared/assert.ts';
+import { fullKey } from '@circlet/shared/ring/key.ts';
+import { locate } from '@circlet/storage/core/hints/hint-ledger.ts';
 import { beforeAll, expect, it, onTestFinished } from 'vitest';
 import { runCli } from '../../cli/testing/cli.ts';
 import { flipBitIn } from '../../storage/testing/durable/flip.ts';
 import { startLocalCluster } from '../testing/local-cluster.ts';
 import { allowLoggedErrors } from '../testing/logged-errors.ts';
 import { until } from '../testing/until.ts';
+
+const positionOf = (key: string) => locate(fullKey(Buffer.from('orders'), Buffer.from(key))).prefix;
 
 beforeAll(() => allowLoggedErrors('machine_discarded', 'store_failed', 'store_salvaged', 'row_suspect'));
 
@@ -27,24 +31,26 @@ it.each(['sqlite', 'rocksdb'])(
     );
     await connect({ url }).bucket('orders').setMany(orders, { w: 'all' });
 
-    const damaged = layout.storage.slice(0, 2);
-    await Promise.all(damaged.map(({ name }) => supervisor.stop(name)));
-    for (const [i, { dataDir }] of damaged.entries())
-      expect(flipBitIn(dataDir, `<order ${i}>`)).toBeGreaterThan(0);
+    // The scrub reaches these rows last.
+    const values = orders.toSorted(([a], [b]) => positionOf(b) - positionOf(a)).map(([, value]) => value);
+    // A node that stayed up would send its latest writes to the others when they return, and so repair the rows.
+    await Promise.all(layout.storage.map(({ name }) => supervisor.stop(name)));
+    for (const [i, { dataDir }] of layout.storage.slice(0, 2).entries())
+      expect(flipBitIn(dataDir, must(values[i], 'a value'))).toBeGreaterThan(0);
 
     // A node on RocksDB exits at a damaged block, and salvages its store when it starts again.
     const failures: string[] = [];
     await until(
       'a backup is complete',
       async () => {
-        const stopped = damaged.filter(({ name }) => !supervisor.isRunning(name));
+        const stopped = layout.storage.filter(({ name }) => !supervisor.isRunning(name));
         await Promise.allSettled(stopped.map(({ name }) => supervisor.start(name)));
         await cli('wait', '--for', '20s');
         const { code, stderr } = await cli('backup', '--all');
         failures.push(stderr);
         return code === 0;
       },
-      120_000,
+      240_000,
     );
     if (engine === 'sqlite')
       expect(failures[0]).toContain('lacks 2 rows that were corrupt (1 on storage-0, 1 on storage-1)');
