@@ -118,14 +118,26 @@ export class StoragePod {
     const onListed: PodBackupsOptions['onListed'] = (to, response) =>
       this.host.deliver({ kind: 'backupsListed', to, response });
     const nextSlice = () => this.slices.next('backup');
-    const backups =
-      options.backups &&
-      new PodBackups({ ...options.backups, store, origin, log: options.log, onListed, nextSlice });
-    this.backups = backups;
     const fatal = (error: unknown) => {
       engine.onFatalError(error);
       options.fatal(error);
     };
+    // Only a restart salvages a damaged store, or sets it aside. But an exit would destroy one whose files were deleted.
+    const onStoreError = (error: unknown) => {
+      if (engine.isFatal(error) && !this.isStoreMissing) fatal(error);
+    };
+    const backups =
+      options.backups &&
+      new PodBackups({
+        ...options.backups,
+        store,
+        origin,
+        log: options.log,
+        onListed,
+        nextSlice,
+        onStoreError,
+      });
+    this.backups = backups;
     const { disk } = engine;
     const volume = disk && {
       iops: options.diskIops ?? Number.POSITIVE_INFINITY,

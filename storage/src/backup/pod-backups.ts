@@ -26,6 +26,7 @@ export interface PodBackupsOptions {
   readonly everyMs: number;
   readonly store: Store;
   readonly nextSlice: BackupOptions['nextSlice'];
+  readonly onStoreError?: BackupOptions['onStoreError'];
   readonly origin: Pick<Manifest, 'cluster' | 'clusterMark' | 'node'>;
   readonly log: (entry: LogEvent) => void;
   readonly onListed: (to: Address, response: ClusterBackups) => void;
@@ -280,6 +281,7 @@ export class PodBackups implements Backups {
         return { name: timestampOf(stampMs), ...rest, cut };
       },
       nextSlice: this.options.nextSlice,
+      onStoreError: this.options.onStoreError,
       signal: this.closing.signal,
     });
   }

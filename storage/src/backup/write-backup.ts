@@ -33,6 +33,8 @@ export interface BackupOptions {
   readonly onAllRead: () => Manifest['partOf'];
   /** Resolves when the next piece may be read, or when `signal` aborts. */
   readonly nextSlice: () => Promise<SliceSize>;
+  /** Learns of an error of the store, as opposed to one of the location, before the backup fails with it. */
+  readonly onStoreError?: ((error: unknown) => void) | undefined;
   readonly signal: AbortSignal;
 }
 
@@ -42,6 +44,15 @@ export async function writeBackup(options: BackupOptions): Promise<Manifest> {
   let partOf: Manifest['partOf'];
   const found = { intent: false, hold: false, transactions: false };
 
+  function readNext(pieces: Generator<Piece, void>): Piece | undefined {
+    try {
+      return pieces.next().value ?? undefined;
+    } catch (error) {
+      options.onStoreError?.(error);
+      throw error;
+    }
+  }
+
   async function* rows(): AsyncGenerator<Uint8Array> {
     let size: SliceSize;
     let needsSlice = true;
@@ -49,7 +60,7 @@ export async function writeBackup(options: BackupOptions): Promise<Manifest> {
       signal.throwIfAborted();
       if (needsSlice) size = await options.nextSlice();
       signal.throwIfAborted();
-      const { value: piece } = pieces.next();
+      const piece = readNext(pieces);
       if (piece === undefined) break;
       needsSlice = piece.isLastOfSlice;
       found.intent ||= piece.hasIntent;
