@@ -86,7 +86,8 @@ describe('frozen coordinators', () => {
   it('a write that is not safe to repeat waits for its coordinator', async () => {
     for (const write of [
       (key: string) => clientOf([frozen, healthy], { retry: false }).keys.increment(key),
-      (key: string) => clientOf([frozen, healthy]).raw.delete('b', key),
+      (key: string) =>
+        clientOf([frozen, healthy], { numberWrites: false }).raw.delete('b', key, { context: 'c' }),
     ])
       expect((await timed(failureOf(write('k')))).result).toMatchObject({
         code: 'no_response',
@@ -95,8 +96,8 @@ describe('frozen coordinators', () => {
   });
 
   it('a write whose late repeat would undo a later write is retried, but not hedged', async () => {
-    const { raw } = clientOf([frozen, healthy], { numberWrites: false });
-    expect((await timed(raw.delete('b', 'k', { context: 'c' }))).ms).toBe(7_001);
+    const { raw } = clientOf([frozen, healthy]);
+    expect((await timed(raw.touch('b', 'k', { ttlSeconds: 1 }))).ms).toBe(7_001);
     expect((await timed(failureOf(clientOf([frozen, healthy]).raw.setBucket('b', {})))).ms).toBe(7_001);
   });
 

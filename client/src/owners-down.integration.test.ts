@@ -2,6 +2,7 @@ import { edit, type Fault, respond } from '@circlet/cluster/testing/fault-proxy.
 import { clusterForFile, proxyTo } from '@circlet/cluster/testing/fixtures.ts';
 import { expect, it } from 'vitest';
 import { failureOf, newBucket, QUICK_RETRY, union } from '../testing/helpers.ts';
+import { asCircletError } from './errors.ts';
 import { connect, type QuorumOptions, type ReadResult } from './index.ts';
 
 const [cluster, ofFive] = await Promise.all([clusterForFile(), clusterForFile({ replicaCount: 5 })]);
@@ -78,16 +79,17 @@ it('gets and batches say when fallbacks have made up their quorum', async () => 
   await raw.put(bucket, 'k', 'v', { w: 'all' });
   const batching = connect({ url: ofFive.url, autoBatch: true }).raw;
   const marks = async () => {
-    const reads = await Promise.all([
-      raw.get(bucket, 'k'),
+    // A call that is alone in its batch goes as a single request.
+    const [batched] = await Promise.all([
       batching.get(bucket, 'k'),
-      batching.get(bucket, 'k'),
+      batching.get(bucket, 'other').catch(asCircletError),
     ]);
+    const reads = [await raw.get(bucket, 'k'), batched];
     const ofBatch = await raw.batch([{ op: 'get', bucket, key: 'k' }]);
     return [...reads, ...ofBatch].map((read) => (read as ReadResult).degraded);
   };
-  expect(await marks()).toEqual([undefined, undefined, undefined, undefined]);
+  expect(await marks()).toEqual([undefined, undefined, undefined]);
   const { preferenceList } = await raw.locate(bucket, 'k');
   for (const { node } of preferenceList.slice(0, 2)) await ofFive.stopReplica(node);
-  expect(await marks()).toEqual([true, true, true, true]);
+  expect(await marks()).toEqual([true, true, true]);
 });
