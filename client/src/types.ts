@@ -368,6 +368,8 @@ export interface NodeInfo {
   readonly ready: boolean | null;
   /** When a node that the coordinator cannot reach last answered it, in ISO 8601. */
   readonly downSince?: string | undefined;
+  /** How many epochs of the topology have begun since then. */
+  readonly missedEpochs?: number | undefined;
   /** An operator has removed the dead node, and others are taking over its vnodes. */
   readonly removed?: true | undefined;
   readonly diskFull?: true | undefined;

@@ -128,6 +128,7 @@ export const nodesSchema = z
           .literal(true)
           .optional()
           .describe('An operator has removed the dead node, and others are taking over its vnodes.'),
+        missedEpochs: z.int().optional().describe('How many epochs have begun since `downSince`.'),
         downSince: z.iso
           .datetime()
           .optional()

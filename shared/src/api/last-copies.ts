@@ -6,8 +6,8 @@ export interface DiskLoss {
   readonly givenUp: readonly string[];
   /** The members that lost or gave up their disks earlier, and whose copies have not been restored yet. */
   readonly unrestored: readonly string[];
-  /** How many more members may have been refilled while one of `givenUp` was away, and so without its copies. */
-  readonly refilledMeanwhile?: number;
+  /** For each of `givenUp`: how many epochs have begun since its last report. */
+  readonly missedEpochs: readonly number[];
 }
 
 /**
@@ -18,7 +18,9 @@ export interface DiskLoss {
  * together go on acknowledging writes of all keys (rule 45).
  */
 export function lastCopiesWarning(loss: DiskLoss): string | undefined {
-  const { replicas, givenUp, unrestored, refilledMeanwhile = 0 } = loss;
+  const { replicas, givenUp, unrestored, missedEpochs } = loss;
+  // A refill does not wait for a member with which it shares no vnode, and leaves no trace but its two epochs.
+  const refilledMeanwhile = Math.floor(Math.max(0, ...missedEpochs) / 2);
   const quorum = Math.floor(replicas / 2) + 1;
   const earlier = unrestored.filter((name) => !givenUp.includes(name));
   const named = givenUp.length + earlier.length;

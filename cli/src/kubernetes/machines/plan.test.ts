@@ -154,6 +154,11 @@ it.each<[string, Cluster, Partial<Request>]>([
   ['storage-1 and storage-4', { size: 6, dead: [1, 4] }, { ...BOTH, shrink: true }],
   ['storage-1 and the lost disk of storage-4', { size: 6, members: { 4: { state: 'refilling' } } }, {}],
   [
+    'storage-1 and a disk that may have been replaced during the outage',
+    { size: 6, members: { 1: { missedEpochs: 2 } } },
+    {},
+  ],
+  [
     'storage-1 and the lost disk of storage-4',
     { size: 6, dead: [1, 4], members: { 4: { removed: true } } },
     BOTH,

@@ -11,7 +11,7 @@ import {
   type Workload,
 } from './workload.ts';
 
-export type Member = Pick<NodeInfo, 'name' | 'state' | 'status' | 'removed' | 'jobs'>;
+export type Member = Pick<NodeInfo, 'name' | 'state' | 'status' | 'removed' | 'jobs' | 'missedEpochs'>;
 
 /** What Kubernetes and a coordinator say at one time. */
 export interface Situation extends Omit<Workload, 'coordinators'> {
@@ -263,9 +263,11 @@ function dangerOf(situation: Situation, dead: readonly Target[], request: Reques
   if (request.shrink === true && survivors.length < replicas)
     return `${replicas} copies need ${replicas} machines, and --shrink would leave ${survivors.length}. Run this without --shrink, and add a machine when you can`;
   const losesDisk = (target: Target) => request.shrink === true || discardSteps(target, undefined).length > 0;
+  const givenUp = dead.filter(isUnremoved).filter(losesDisk);
   const warning = lastCopiesWarning({
     replicas,
-    givenUp: namesOf(dead.filter(isUnremoved).filter(losesDisk)),
+    givenUp: namesOf(givenUp),
+    missedEpochs: givenUp.map(({ member }) => member?.missedEpochs ?? 0),
     unrestored: namesOf(members.filter(({ state, removed }) => state === 'refilling' || removed === true)),
   });
   return warning === undefined || request.loseData === true

@@ -21,7 +21,7 @@ import { NOT_READY, type Problem, invalidParameter } from '../../service/problem
 import type { HandlerResult } from '../problem-response.ts';
 import { uncachedReply, type Reply } from '../reply.ts';
 import { changeStatus, memberAdvice, membersNotAlive } from '../cluster/change-status.ts';
-import { nodeStats } from '../cluster/node-stats.ts';
+import { missedEpochsOf, nodeStats } from '../cluster/node-stats.ts';
 import { diskStats, transferStats } from '../cluster/transfer-stats.ts';
 import type { BucketReader } from '../../service/buckets/buckets.ts';
 import {
@@ -160,13 +160,11 @@ export class ChangeHandler {
       .filter(({ name }) => members.every((member) => member.name !== name || isRemoved(member)));
     // A joining member takes no hints, and its copy of a write counts only together with an owner's.
     const holders = dead.filter(({ state }) => state !== 'joining').map(({ name }) => name);
-    const lastEpochs = holders.map((name) => cluster.node(name).reportEpoch ?? topology.epoch);
     const warning = lastCopiesWarning({
       replicas: Math.min(topology.replicas, topology.move?.resize?.replicas ?? topology.replicas),
       givenUp: holders,
       unrestored: topology.members.filter(lacksData).map(({ name }) => name),
-      // A refill does not wait for a member with which it shares no vnode, and leaves no trace but its two epochs.
-      refilledMeanwhile: Math.floor((topology.epoch - Math.min(topology.epoch, ...lastEpochs)) / 2),
+      missedEpochs: holders.map((name) => missedEpochsOf(cluster, ringOf(cluster), name)),
     });
     const givenUp = dead
       .map(({ name }) => {

@@ -33,7 +33,7 @@ export function nodeStats(view: ClusterView, ring: Ring): NodeSummary[] {
       // The last report of an unreachable node is out of date.
       ready: reachable ? (lastReport?.ready ?? null) : null,
       ...(ring.isRemoved(name) && { removed: true as const }),
-      ...(downSince !== null && { downSince }),
+      ...(downSince !== null && { downSince, missedEpochs: missedEpochsOf(view, ring, name) }),
       ...(reachable && lastReport?.writable === false && { diskFull: true as const }),
       ...(reachable && lastReport && !canCommit(lastReport) && { readOnly: true as const }),
       ...(reachable &&
@@ -71,6 +71,10 @@ export function nodeStats(view: ClusterView, ring: Ring): NodeSummary[] {
       version: lastReport?.version ?? null,
     };
   });
+}
+
+export function missedEpochsOf(view: ClusterView, { topology: { epoch } }: Ring, name: string): number {
+  return Math.max(0, epoch - (view.node(name).reportEpoch ?? epoch));
 }
 
 function majorityLostOf({ atMs, vnodes, nodes }: MajorityLoss): NonNullable<NodeSummary['majorityLost']> {
