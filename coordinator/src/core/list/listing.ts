@@ -77,6 +77,7 @@ export class ListOperation implements Operation {
   /** Every key before this one is in the page, absent, or in a folder that has a key in the page. */
   private nextKey: Uint8Array;
   private readonly missing = new Set<number>();
+  private readonly unreadable = new Set<number>();
   /** The nodes that were absent or did not reply, and when the listing gave up on each. */
   private readonly silent = new Map<string, number>();
   /** The page has gone on without the missing vnodes, so a node that comes back can no longer complete it. */
@@ -255,17 +256,23 @@ export class ListOperation implements Operation {
       });
     }
     for (const vnode of left) if (this.scansOf(vnode) < this.r) this.missing.add(vnode);
+    if (this.isIncomplete) this.recordUnreadable(env);
   }
 
   private scansOf(vnode: number): number {
     return this.scans.filter((scan) => scan.vnodes.has(vnode)).length;
   }
 
-  /** As in a read, fallbacks make up the number of nodes, but one owner must say what the keys are (rule 7). */
-  private isUnreadable(env: OperationEnv, vnode: number): boolean {
-    const owners = this.scansOf(vnode);
-    const fallbacks = env.preferences(vnode).fallbacks.filter((name) => env.node(name).isUsable(env.nowMs));
-    return owners === 0 || owners + fallbacks.length < this.r;
+  /**
+   * As in a read, fallbacks make up the number of nodes, but one owner must say what the keys are (rule 7). Nodes that
+   * return later change nothing, because the page has passed some keys without them.
+   */
+  private recordUnreadable(env: OperationEnv): void {
+    for (const vnode of this.missing) {
+      const owners = this.scansOf(vnode);
+      const fallbacks = env.preferences(vnode).fallbacks.filter((name) => env.node(name).isUsable(env.nowMs));
+      if (owners === 0 || owners + fallbacks.length < this.r) this.unreadable.add(vnode);
+    }
   }
 
   /** Drops a scan. Other owners continue from the page's next key. */
@@ -285,6 +292,7 @@ export class ListOperation implements Operation {
       // The page names its missing vnodes, so it may go on in a stall too.
       if (this.wait.untilDown(env, this.neededOwners(env), 'give_up')) return;
       this.isIncomplete = true;
+      this.recordUnreadable(env);
       this.halfTimeMs = (env.nowMs + this.deadlineMs) / 2;
     }
     while (!this.isOver) {
@@ -425,7 +433,7 @@ export class ListOperation implements Operation {
       names: this.names,
       next,
       missing: [...this.missing].toSorted((a, b) => a - b),
-      unreadable: [...this.missing].filter((vnode) => this.isUnreadable(env, vnode)),
+      unreadable: [...this.unreadable],
     });
   }
 }

@@ -90,6 +90,8 @@ export class Group {
     if (copies instanceof Failed || !(yield* this.runMembers(copies))) {
       // A leader that is out of time fails by itself, and the next one leads its followers.
       if (copies instanceof Failed && this.env.cycle.nowMs >= lastStartOf(this.leader.scope)) throw copies;
+      // One whose client has gone fails by itself too, and that is no miss of theirs.
+      if (this.leader.scope.client?.isDisconnected === true) return 'blocked';
       // Alone, the leader gets its own result. A delete needs no free space, for example, and a hold does.
       recordMiss(this.env.queues.followersOf(this.entry));
       this.entry.grouping = 'runsAlone';

@@ -47,6 +47,22 @@ describe('a write of an ordinary key whose client has gone', () => {
     expect(story.found(story.get('q', { r: 3 })).values).not.toContain('abandoned');
   });
 
+  it('a put is not sent to another lead after the first has been silent', () => {
+    const story = new Story({ seed: 1, storage: 3 });
+    const { world } = story;
+    story.written(story.put('q', 'first', { w: 3 }));
+    const lost = world.tap({ from: 'p', kind: 'lead' }, 'drop');
+    const client = connected();
+    const abandoned = story.put('p', 'abandoned', { client, replaces: true });
+    world.until(() => lost.seen > 0, 1_000);
+    lost.stop();
+    client.isDisconnected = true;
+    story.written(story.remove('q', { w: 3 }));
+    expect(story.failed(abandoned)).toMatchObject({ outcome: 'unknown' });
+    world.run(5_000);
+    expect(story.found(story.get('q', { r: 3 })).values).toEqual([]);
+  });
+
   it('a put that a lead has stored still gets all its copies', () => {
     const story = new Story({ seed: 1, storage: 3 });
     const replies = story.world.tap({ to: 'p', kind: 'leadReply' }, 'hold');
@@ -129,5 +145,25 @@ describe('a transaction whose client has gone', () => {
       clients.map(({ isDisconnected }) => (isDisconnected ? 'abandoned' : 'committed')),
     );
     expect(tx.read('q', 'count')).toEqual([1111 - 10 ** gone]);
+  });
+
+  it('does not break up the group that it would have led', () => {
+    const tx = new TransactionStory();
+    tx.committed('p', { count: put(0) });
+    tx.world.run(2_000);
+    const first = tx.send('p', { count: increment(0) });
+    const clients = Array.from({ length: 30 }, connected);
+    const calls = clients.map((client) => tx.send('p', { count: increment(1) }, { client }));
+    tx.result(first);
+    const commits = tx.world.tap(tx.step('p', 'commit', 'count'), 'watch');
+    for (const leader of [0, 1]) {
+      const holds = tx.world.tap(tx.step('p', 'prepare', 'count'), 'hold');
+      tx.reach(holds);
+      clients[leader]!.isDisconnected = true;
+      holds.release();
+      expect(outcomeOf(tx.result(calls[leader]!))).toBe('abandoned');
+    }
+    for (const call of calls.slice(2)) expect(outcomeOf(tx.result(call))).toBe('committed');
+    expect(commits.seen).toBeLessThanOrEqual(2);
   });
 });

@@ -1,8 +1,10 @@
 // A default read fails where a default write would: it needs R nodes to answer, owners or fallbacks (rule 7).
 
+import { setImmediate } from 'node:timers/promises';
 import { describe, expect, it } from 'vitest';
+import { SimulatedAdmin } from '../simulated-admin.ts';
 import { SimulatedHttp } from '../simulated-http.ts';
-import { Story } from '../story.ts';
+import { keyNamed, Story } from '../story.ts';
 
 const KEY = '/v1/kv/bucket/key';
 const LISTING = '/v1/kv/bucket';
@@ -84,6 +86,27 @@ describe('two owners are down, and a fallback answers', () => {
       expect([status, headers.get('circlet-degraded')]).toEqual([200, null]);
     }
   });
+});
+
+// @rule 7
+it('a page that has begun on one of three nodes fails, although the others return before it ends', async () => {
+  const story = new Story({ seed: 1, storage: 3 });
+  const { world, A, B, C } = story;
+  const p = new SimulatedHttp(story, 'p');
+  for (let i = 0; i < 150; i++) story.written(story.put('q', 'v', { key: keyNamed(`k${1_000 + i}`), w: 3 }));
+  await p.request(LISTING);
+  world.partition(['p', A], ['q', B, C]);
+  world.run(6_000);
+  story.written(story.put('q', 'v', { key: keyNamed('a key that A lacks') }));
+  // A new epoch makes the listing choose its owners again.
+  await new SimulatedAdmin(world, 'q').commit({ verb: 'weight', names: [B], weight: 2 });
+  let requests = 0;
+  const second = world.tap({ from: 'p', to: A, kind: 'browse', where: () => ++requests > 1 }, 'hold');
+  const listing = p.request(LISTING);
+  while (second.seen === 0) await setImmediate();
+  second.stop();
+  world.heal();
+  expect((await listing).status).toBe(503);
 });
 
 // @rule 44
