@@ -71,7 +71,7 @@ async function stateOf(path: string) {
 async function requestsServed(): Promise<number> {
   const metrics = await fetch(`http://127.0.0.1:${cluster.layout.coordinators[0]!.metricsPort}/metrics`);
   const counts = (await metrics.text()).matchAll(/^circlet_request_duration_count\S* (\d+)$/gm);
-  return counts.reduce((sum, [, count]) => sum + Number(count), 0);
+  return [...counts].reduce((sum, [, count]) => sum + Number(count), 0);
 }
 
 it.each([
