@@ -169,7 +169,7 @@ describe.each([
     const again = await people(names, '-o', 'json');
     expect(jsonOf(again)).toMatchObject({ stored: 1, failed: 2, failures: { superseded: 2 } });
     expect(again.code).toBe(1);
-    expect(again.stderr).toContain('Run it with --replace');
+    expect(again.stderr).toContain('Run it with --if-absent');
     expect(jsonOf(await people(names, '--replace', '-o', 'json'))).toMatchObject({ stored: 3, unchanged: 1 });
     expect(await people(names)).toMatchObject({ code: 0, stderr: '' });
     for (const name of names) expect(await texts(name.charAt(0))).toEqual([name]);

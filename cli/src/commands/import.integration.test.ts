@@ -332,6 +332,22 @@ test('import prints only the first five failures', async () => {
   expect(result.stderr).toContain('Further failures are only counted; --errors FILE keeps them all.');
 });
 
+test.each([[[]], [['--batch', '5']]])(
+  'import --if-absent %j brings a key back each time it is deleted, and keeps newer values',
+  async (flags) => {
+    const circlet = (...args: string[]) => callCli([...args, '--url', proxy.url]);
+    const file = input('twice.ndjson', ['{"id":"gone"}', '{"id":"changed"}']);
+    await importFile(file, '--if-absent', ...flags);
+    await circlet('put', bucket, 'changed', 'newer', '--replace');
+    for (const _ of ['first', 'second']) {
+      await circlet('delete', bucket, 'gone');
+      expect((await importFile(file, '--if-absent', ...flags)).code).toBe(0);
+      expect((await circlet('get', bucket, 'gone')).stdout.toString()).toContain('"gone"');
+    }
+    expect((await circlet('get', bucket, 'changed')).stdout.toString()).toContain('newer');
+  },
+);
+
 test('import --if-absent counts keys with another value, and acknowledges its own earlier writes again', async () => {
   const [first = '', ...rest] = people(10);
   await importFile(input('other.ndjson', [first.replace('}', ',"x":1}')]));

@@ -339,7 +339,7 @@ function conclude(
     const superseded = tally.failures.get(SUPERSEDED) ?? 0;
     if (superseded > 0) {
       sayError(
-        `${plural(superseded, 'record')} of ${path} ${superseded === 1 ? 'was' : 'were'} not stored again: deleted, overwritten or expired since an earlier import. Run it with --replace to restore ${superseded === 1 ? 'it' : 'them'}.`,
+        `${plural(superseded, 'record')} of ${path} ${superseded === 1 ? 'was' : 'were'} not stored again: deleted, overwritten or expired since an earlier import. Run it with --if-absent to restore keys that have no value, or with --replace to overwrite newer values too.`,
       );
     }
     const existing = tally.failures.get(EXISTS) ?? 0;

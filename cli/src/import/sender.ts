@@ -176,12 +176,12 @@ export class Sender {
   }
 
   /**
-   * Sends the writes. Even `--replace` tries the record's own idempotency key first, so that a later plain
-   * import adds no equal sibling. If that key is spent, it retries with one derived from the context.
+   * Sends the writes. Each mode tries the record's own idempotency key first, so that a later plain import adds
+   * no equal sibling. If that key is spent, a mode that has read the key retries with one derived from the context.
    */
   async #sendWrites(writes: readonly Write[]): Promise<Written[]> {
     const results = await this.#writes.all(writes);
-    if (this.#options.mode !== 'replace') return results;
+    if (this.#options.mode === 'add') return results;
     const again = (
       await this.#writes.all(writes.filter((_, i) => isSpent(results[i])).map(withReplacingKey))
     ).values();
@@ -291,7 +291,7 @@ function isSpent(written: Written | undefined): boolean {
 
 function superseded(): CircletError {
   return new CircletError(
-    'An earlier import stored this record, and it was deleted or overwritten or has expired since. --replace stores it again.',
+    'An earlier import stored this record, and it was deleted or overwritten or has expired since. --if-absent stores it again if its key has no value, and --replace in any case.',
     { code: SUPERSEDED, outcome: 'none' },
   );
 }

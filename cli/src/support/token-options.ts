@@ -29,6 +29,7 @@ export function parseLifetime(text: string): number {
 }
 
 function collect(bucket: string, previous: readonly string[] = []): readonly string[] {
+  if (bucket === '') throw new InvalidArgumentError("Give a bucket's name, or '*' for all.");
   return [...previous, bucket];
 }
 

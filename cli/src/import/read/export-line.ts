@@ -41,7 +41,7 @@ export function readExportLine(bytes: Buffer): ParsedLine | PropertiesLine | str
     if (line === undefined) {
       throw new Malformed(
         /^\{"(bucket|key|atomicKey)":/.test(text)
-          ? 'not valid JSON: the line is truncated or corrupt, so the export is incomplete'
+          ? 'not valid JSON: the line is truncated or corrupt, so the export is incomplete and must be made again'
           : 'not valid JSON',
       );
     }

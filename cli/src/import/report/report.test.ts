@@ -47,7 +47,7 @@ test('with --if-absent, the import report counts the existing keys', () => {
   tally.stored = 1;
   tally.present = 1;
   expect(formatReport(report(tally, true))).toContain(
-    'already there  1 with another value, left as they were\n',
+    'already there  1 with another value, left as they were; 0 of the stored ones unchanged\n',
   );
 });
 

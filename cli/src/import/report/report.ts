@@ -127,7 +127,8 @@ export function formatReport(report: Report, mode: Mode = {}): string {
 
 function alreadyThere({ alreadyThere: present, unchanged }: Report, { replace, atomic }: Mode): string {
   if (replace === true) return `${formatCount(unchanged)} unchanged; other values were replaced`;
-  if (present !== null) return `${formatCount(present)} with another value, left as they were`;
+  if (present !== null)
+    return `${formatCount(present)} with another value, left as they were; ${formatCount(unchanged)} of the stored ones unchanged`;
   if (atomic === true) return `${formatCount(unchanged)} unchanged`;
   return 'not checked: a record repeated with the same token is not stored twice; beside another value it becomes a sibling, unless --replace is given';
 }
