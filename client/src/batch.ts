@@ -135,7 +135,9 @@ function checkedOperation(given: unknown): BatchOperation {
   if (!isRecord(given)) throw invalidParameter('An operation must be an object with op, bucket and key.');
   const unsupported = SINGLE_CALLS_ONLY.find((name) => given[name] || given[name] === 0n);
   if (unsupported !== undefined)
-    throw invalidParameter(`An operation of a batch has no ${unsupported}. Use a single call.`);
+    throw invalidParameter(
+      `An operation of a batch has no ${unsupported}. Use a single call, and for a condition an atomic key.`,
+    );
   const { op, bucket, key, value } = given;
   const fields = FIELDS.map((name) => [name, checkedOption(name, given[name])]);
   return { op, bucket, key, value, ...Object.fromEntries(fields) };

@@ -240,10 +240,7 @@ function problemFrom(error: unknown, { method, traceId }: HttpRequest, reporter:
 }
 
 function obeyingWhole(handler: Handler, routeId: string): Handler {
-  return (request) => {
-    refuseIgnored(request, routeId);
-    return handler(request);
-  };
+  return (request) => refuseIgnored(request, routeId)?.then(() => handler(request)) ?? handler(request);
 }
 
 /** Wraps a handler so that the client is authenticated before anything else is parsed. */

@@ -20,7 +20,7 @@ import type {
   UsageResponse,
 } from '../core/admin/operator-requests.ts';
 import type { AtomicRequest, AtomicResponse } from '../core/atomic/contract.ts';
-import type { Connection } from '../core/request/origin.ts';
+import type { ClientConnection } from '../core/request/origin.ts';
 import type { ClientRequest } from '../core/request/contract.ts';
 import type { ClientResponse } from '../core/responses.ts';
 import type { Offset } from '../core/cluster/clock-offset.ts';
@@ -59,7 +59,7 @@ export interface CoordinatorPort {
 }
 
 /** Who waits for a response. Admission is fair between callers, and a request gives up its wait once its client has gone. */
-export interface Client extends Connection {
+export interface Client extends ClientConnection {
   /** The name of its token. */
   readonly caller: string | undefined;
 }
@@ -84,7 +84,7 @@ export interface Watch {
 /** The operations that the admin listener needs. */
 export interface AdminPort {
   /** Resolves once the coordinator can know whether the client is still connected. */
-  hasGone(client: Connection): Promise<boolean>;
+  hasGone(client: ClientConnection): Promise<boolean>;
   /** Plans a membership change or, given the digest of its plan, commits it. Always resolves. */
   change(change: TopologyChange, planDigest: TopologyDigest | undefined): Promise<TopologyChangeResponse>;
   /** Previews a hint discard, or discards some of the previewed hints. Always resolves. */

@@ -124,9 +124,10 @@ function describeFailure(failure: Failure): Problem {
         refusal === undefined
           ? shortfall
           : `A replica refused the write with ${refusal}, but an earlier attempt got no reply.`;
+      const fromFewer = ownersDown && outcome === undefined && got > 0 ? FROM_FEWER : '';
       return {
         code,
-        detail: `${cause} ${adviceFor(outcome)}`,
+        detail: `${cause} ${fromFewer}${adviceFor(outcome)}`,
         need,
         got,
         from,
@@ -204,6 +205,9 @@ function describeFailure(failure: Failure): Problem {
       return unreachable(failure);
   }
 }
+
+const FROM_FEWER =
+  'The other owners are down, and fallbacks cannot show that a key is missing. With r=1, one replica is enough, but it may be stale. ';
 
 function outcomeField(outcome: Outcome | undefined): { readonly outcome?: Outcome } {
   return outcome === undefined ? {} : { outcome };

@@ -25,7 +25,7 @@ import { decodeRow, type Row, stateOf } from '@circlet/storage/core/store/row.ts
 import { writeTrees } from '@circlet/storage/core/store/trees-record.ts';
 import { locate } from '@circlet/storage/core/hints/hint-ledger.ts';
 import type { Table } from '@circlet/storage/core/store/store.ts';
-import type { Connection } from '@circlet/coordinator/core/request/origin.ts';
+import type { ClientConnection } from '@circlet/coordinator/core/request/origin.ts';
 import type { ClientCall } from '../world/call.ts';
 import { World } from '../world/world.ts';
 import type { WorldOptions } from '../world/world-options.ts';
@@ -35,7 +35,7 @@ export interface RequestOptions extends Partial<Omit<Quorum, 'withoutOwners' | '
   readonly key?: FullKey;
   /** The name of the client's token. */
   readonly caller?: string | undefined;
-  readonly client?: Connection;
+  readonly client?: ClientConnection;
   readonly context?: Context;
   readonly condition?: Condition;
   readonly returnValue?: boolean;

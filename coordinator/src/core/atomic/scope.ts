@@ -1,12 +1,12 @@
 import { TIMEOUT_MS_DEFAULT } from '@circlet/shared/protocol/limits.ts';
 import type { Ring } from '@circlet/shared/ring/topology.ts';
-import type { Connection, Origin } from '../request/origin.ts';
+import type { ClientConnection, Origin } from '../request/origin.ts';
 
 /** What all operations of one request for atomic keys share. */
 export interface Scope {
   readonly origin: Origin;
   /** Undefined for work that goes on whether or not anyone waits for it. */
-  readonly client?: Connection | undefined;
+  readonly client?: ClientConnection | undefined;
   /** The time against which expiry is judged, in milliseconds since 1970. */
   readonly atMs: number;
   readonly timeoutMs: number;

@@ -7,7 +7,7 @@ import type { TraceBuffer } from '../rpc/trace-buffer.ts';
 export type Origin = RequestOrigin | 'internal';
 
 /** The host's view of the connection on which a request came. */
-export interface Connection {
+export interface ClientConnection {
   readonly isDisconnected: boolean;
 }
 
@@ -18,7 +18,7 @@ export interface RequestOrigin {
   /** The name of the client's token, for admission. */
   readonly caller?: string | undefined;
   /** No write starts once this has closed (rule 62). */
-  readonly client?: Connection | undefined;
+  readonly client?: ClientConnection | undefined;
   /** The response includes operation reports. A request that fails for lack of replicas gets them anyway. */
   readonly isExplained?: boolean;
   /** The machine emits an event for each thing that the request's operations do, including after the response. */

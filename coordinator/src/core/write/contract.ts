@@ -2,7 +2,7 @@ import type { Context } from '@circlet/shared/causality/context.ts';
 import type { WriteId } from '@circlet/shared/causality/write-id.ts';
 import type { FullKey } from '@circlet/shared/ring/key.ts';
 import type { Failure, NewWrite, Quorum, ReadResult, WriteRemarks } from '../client.ts';
-import type { Connection } from '../request/origin.ts';
+import type { ClientConnection } from '../request/origin.ts';
 import type { OperationEnv } from '../rpc/operation.ts';
 
 export interface Written extends WriteRemarks {
@@ -31,7 +31,7 @@ export interface WriteOptions {
   /** `found` differs from the stored state only in its expiry. */
   readonly isTouch?: boolean | undefined;
   readonly deadlineMs: number;
-  readonly client?: Connection | undefined;
+  readonly client?: ClientConnection | undefined;
   readonly tracedFor?: number | undefined;
   readonly done: (env: OperationEnv, result: WriteOperationResult) => void;
 }

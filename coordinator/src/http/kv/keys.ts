@@ -289,7 +289,8 @@ class Page {
 const UNREAD: BatchResult = { status: 503 };
 
 function incompleteListing({ prefix }: KeySpace): Problem {
-  const advice = prefix === ATOMIC_PREFIX ? '' : ', or send r=1 to list what the reachable replicas have';
+  const advice =
+    prefix === ATOMIC_PREFIX ? '' : ', or give the listing itself r=1 for what the reachable replicas have';
   return {
     code: 'incomplete_listing',
     detail: `Too few replicas of some keys answered, so the listing could lack keys or show deleted ones. Retry later${advice}.`,

@@ -43,6 +43,7 @@ it.each([
   ['POST /v1/transaction', 'Circlet-Meta-By'],
   ['POST /v1/touch/kv/b/k', 'If-Match'],
   ['POST /v1/locks/b/k', 'If-None-Match'],
+  ['DELETE /v1/kv/b/k', 'Circlet-TTL'],
   ['PUT /v1/kv/b/k', 'Circlet-Lock-Value'],
   ['PUT /v1/buckets/b', 'Circlet-TTL'],
 ])('%s refuses %s, which it would ignore, unless that is empty', async (line, name) => {
@@ -52,6 +53,11 @@ it.each([
 
 it('a delete refuses a body, in which its sender may have put a context or a condition', async () => {
   expect(await send('DELETE /v1/kv/b/k', {}, '{"context": "c"}')).toMatchObject({ reason: 'body', sent: 0 });
+  const chunked = { 'transfer-encoding': 'chunked', 'content-length': '0' };
+  expect(await send('DELETE /v1/kv/b/k', chunked, '{"context": "c"}')).toMatchObject({
+    reason: 'body',
+    sent: 0,
+  });
   expect((await send('DELETE /v1/kv/b/k', {}, '{}')).status).toBe(204);
 });
 

@@ -1,5 +1,5 @@
 import { REQUEST_HEADERS } from '@circlet/shared/api/headers.ts';
-import { invalidParameter } from '../../service/problems.ts';
+import { invalidParameter, Refused } from '../../service/problems.ts';
 import type { HttpRequest } from '../request.ts';
 import type { RouteId } from '../routes.ts';
 import { parseQuery } from './query.ts';
@@ -16,7 +16,8 @@ type Directive = (typeof DIRECTIVES)[number];
 
 /** A route that is safe to repeat anyway has obeyed these too. */
 const RETRIES = ['Idempotency-Key', 'Circlet-Sequence', 'Circlet-Retry', 'Circlet-Idempotency-TTL'] as const;
-const OF_KEY = [...RETRIES, 'Circlet-Context', 'Circlet-TTL'] as const;
+const OF_DELETE = [...RETRIES, 'Circlet-Context', ...CONDITIONS] as const;
+const OF_PUT = [...OF_DELETE, 'Circlet-TTL', META] as const;
 const OF_LOCK = [...RETRIES, 'Circlet-TTL', 'Circlet-Lock-Value'] as const;
 
 interface Takes {
@@ -30,14 +31,14 @@ const IN_BODY = 'Each operation has its own fields in the body.';
 
 /** The other routes that change something take no query, and no header but those for retries. */
 const TAKES: Readonly<Partial<Record<string, Takes>>> = {
-  putObject: { headers: [...OF_KEY, ...CONDITIONS, META] },
-  deleteObject: { headers: [...OF_KEY, ...CONDITIONS], hasNoBody: true },
-  touchObject: { headers: OF_KEY, hasNoBody: true },
+  putObject: { headers: OF_PUT },
+  deleteObject: { headers: OF_DELETE, hasNoBody: true },
+  touchObject: { headers: [...RETRIES, 'Circlet-Context', 'Circlet-TTL'], hasNoBody: true },
   batch: { headers: ['Circlet-Retry'], advice: IN_BODY },
-  putAtomic: { headers: [...OF_KEY, ...CONDITIONS, META] },
-  patchAtomic: { headers: [...OF_KEY, ...CONDITIONS, META] },
-  deleteAtomic: { headers: [...OF_KEY, ...CONDITIONS], hasNoBody: true },
-  touchAtomic: { headers: [...OF_KEY, ...CONDITIONS], hasNoBody: true },
+  putAtomic: { headers: OF_PUT },
+  patchAtomic: { headers: OF_PUT },
+  deleteAtomic: { headers: OF_DELETE, hasNoBody: true },
+  touchAtomic: { headers: [...OF_DELETE, 'Circlet-TTL'], hasNoBody: true },
   transaction: { headers: RETRIES, advice: IN_BODY },
   acquireLock: { headers: [...OF_LOCK, 'Circlet-Short-Lease', 'Circlet-Reserve'] },
   renewLock: { headers: [...OF_LOCK, 'Circlet-Lock-Sequence'], hasNoBody: true },
@@ -48,11 +49,16 @@ const TAKES: Readonly<Partial<Record<string, Takes>>> = {
 /** Some libraries send `{}` or `null` unasked. */
 const EMPTY_BODY_BYTES_MAX = 'null'.length;
 
+const NO_BODY = 'This request takes no body, only headers and a query; nothing was changed.';
+
 const BY_NAME = new Map(DIRECTIVES.map((name) => [name.toLowerCase(), name]));
 const KNOWN = `${REQUEST_HEADERS.join(', ')} and Circlet-Meta-NAME`;
 
-/** Throws Refused if a request to a route that changes something has a part that the route would ignore. */
-export function refuseIgnored(request: HttpRequest, routeId: string): void {
+/**
+ * Throws Refused if a request to a route that changes something has a part that the route would ignore. Returns a promise
+ * only if it must read a body to know.
+ */
+export function refuseIgnored(request: HttpRequest, routeId: string): Promise<void> | undefined {
   const takes = TAKES[routeId];
   const { headers, advice = '', hasNoBody } = takes ?? { headers: RETRIES };
   for (const name of request.headerNames) {
@@ -60,7 +66,7 @@ export function refuseIgnored(request: HttpRequest, routeId: string): void {
     if (directive === 'unknown')
       throw invalidParameter(
         'unknown_header',
-        `A Circlet-* header is none of ${KNOWN}; nothing was changed. To set an expiry, send Circlet-TTL. To require a revision, send If-Match: revision=N.`,
+        `The request has a Circlet-* header that no write takes, perhaps one of a response; nothing was changed. Writes take only ${KNOWN}. To set an expiry, send Circlet-TTL. To require a revision, send If-Match: revision=N.`,
       );
     // Generated clients send an unset header as an empty one.
     if (directive !== undefined && !headers.includes(directive) && request.header(name) !== '')
@@ -71,11 +77,18 @@ export function refuseIgnored(request: HttpRequest, routeId: string): void {
   }
   if (takes === undefined && Object.keys(parseQuery(request.query)).length > 0)
     throw invalidParameter('unknown', 'This request takes no query parameters; nothing was changed.');
-  if (hasNoBody && Number(request.header('content-length')) > EMPTY_BODY_BYTES_MAX)
-    throw invalidParameter(
-      'body',
-      'This request takes no body, only headers and a query; nothing was changed.',
-    );
+  const mayHaveBody =
+    Number(request.header('content-length')) > 0 || request.header('transfer-encoding') !== undefined;
+  return hasNoBody && mayHaveBody ? refuseBody(request, NO_BODY) : undefined;
+}
+
+export async function refuseBody(request: HttpRequest, detail: string): Promise<void> {
+  try {
+    await request.body(EMPTY_BODY_BYTES_MAX, {});
+  } catch (error) {
+    if (!(error instanceof Refused && error.problem.code === 'value_too_large')) throw error;
+    throw invalidParameter('body', detail);
+  }
 }
 
 /** A read changes nothing, so it goes on with a warning. */

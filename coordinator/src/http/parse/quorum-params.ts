@@ -42,7 +42,7 @@ export function objectParams(
   if ('returnvalue' in parameters && schema === rules.object)
     throw invalidParameter(
       'returnvalue',
-      'On an ordinary key only a PUT takes returnvalue; nothing was changed. To delete a value and get it back, use an atomic key under /v1/atomic.',
+      'On an ordinary key only a PUT takes returnvalue; nothing was changed. A DELETE can return the value only of an atomic key, under /v1/atomic.',
     );
   const parsed = schema.safeParse(parameters);
   if (!parsed.success) throw refusalOf(parsed.error.issues[0], schema);

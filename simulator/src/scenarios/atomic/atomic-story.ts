@@ -1,5 +1,5 @@
 import type { AtomicResult } from '@circlet/coordinator/core/atomic/contract.ts';
-import type { Connection } from '@circlet/coordinator/core/request/origin.ts';
+import type { ClientConnection } from '@circlet/coordinator/core/request/origin.ts';
 import { must } from '@circlet/shared/assert.ts';
 import { TIMEOUT_MS_DEFAULT } from '@circlet/shared/protocol/limits.ts';
 import type { FullKey } from '@circlet/shared/ring/key.ts';
@@ -11,7 +11,7 @@ import { actionOf, atomicKeyNamed, type Writer } from '../atomic-calls.ts';
 import { Story } from '../story.ts';
 
 export interface CallOptions extends Partial<Writer> {
-  readonly client?: Connection;
+  readonly client?: ClientConnection;
   readonly timeoutMs?: number;
   /** How far the coordinator's clock is ahead of the true time. */
   readonly aheadMs?: number;

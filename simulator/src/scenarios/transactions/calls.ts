@@ -1,4 +1,4 @@
-import type { Connection } from '@circlet/coordinator/core/request/origin.ts';
+import type { ClientConnection } from '@circlet/coordinator/core/request/origin.ts';
 import type {
   AttemptReport,
   SnapshotResult,
@@ -31,7 +31,7 @@ export function submit(
     ...times
   }: {
     readonly caller?: string | undefined;
-    readonly client?: Connection | undefined;
+    readonly client?: ClientConnection | undefined;
     readonly writer: Writer | undefined;
     readonly atMs: number;
     readonly timeoutMs: number;
