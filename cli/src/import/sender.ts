@@ -47,6 +47,8 @@ interface Job extends Item {
   context?: string | undefined;
   /** The cluster recognised one of its writes as a repeat, and stored nothing for it. */
   isRepeat?: boolean;
+  /** With `--if-absent`: what an earlier attempt at this record has stored. */
+  held?: ReadResult['siblings'];
 }
 
 interface JobWrite extends Write {
@@ -150,8 +152,10 @@ export class Sender {
     const puts = putsOf(record);
     const isOwn = siblings.every((each) => each.deleted || puts.some((put) => holdsAll([each], [put])));
     // The cluster recognises a repeat only if it has the context of the first attempt.
-    if (isOwn && this.#begun.has(record.number)) job.context = this.#begun.get(record.number);
-    else if (siblings.length > 0) job.result = isOwn && holdsAll(siblings, puts) ? 'unchanged' : 'present';
+    if (isOwn && this.#begun.has(record.number)) {
+      job.context = this.#begun.get(record.number);
+      job.held = siblings;
+    } else if (siblings.length > 0) job.result = isOwn && holdsAll(siblings, puts) ? 'unchanged' : 'present';
     else {
       job.context = context;
       this.#begun.set(record.number, context);
@@ -179,13 +183,15 @@ export class Sender {
    * Sends the writes. Each mode tries the record's own idempotency key first, so that a later plain import adds
    * no equal sibling. If that key is spent, a mode that has read the key retries with one derived from the context.
    */
-  async #sendWrites(writes: readonly Write[]): Promise<Written[]> {
+  async #sendWrites(writes: readonly JobWrite[]): Promise<Written[]> {
     const results = await this.#writes.all(writes);
     if (this.#options.mode === 'add') return results;
+    // A retry has a shorter TTL, so the cluster takes even the record's own earlier attempt for another write.
+    const needsKey = writes.map(({ job, put }, i) => isSpent(results[i]) && !holdsAll(job.held ?? [], [put]));
     const again = (
-      await this.#writes.all(writes.filter((_, i) => isSpent(results[i])).map(withReplacingKey))
+      await this.#writes.all(writes.filter((_, i) => needsKey[i]).map(withReplacingKey))
     ).values();
-    return results.map((result) => (isSpent(result) ? (again.next().value ?? result) : result));
+    return results.map((result, i) => (needsKey[i] ? (again.next().value ?? result) : result));
   }
 
   /**
@@ -198,7 +204,7 @@ export class Sender {
     const put: Put = { ...smallest.put, ttlSeconds: PLACEHOLDER_TTL_SECONDS };
     for (let i = 0; i < (record.exported?.deletes ?? 0); i++) {
       const idempotencyKey = `${smallest.idempotencyKey}-delete-${i}`;
-      const [placed] = await this.#sendWrites([{ key: record.key, put, idempotencyKey, context }]);
+      const [placed] = await this.#sendWrites([{ job, key: record.key, put, idempotencyKey, context }]);
       if (placed === undefined || isSpent(placed)) continue;
       if (placed instanceof CircletError) throw placed;
       if (placed.context === undefined)

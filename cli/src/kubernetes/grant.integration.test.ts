@@ -46,7 +46,7 @@ test('a mistaken grant, revoke or rotate names its cause and changes no file', a
     'grant shop': "required option '--bucket",
     'grant admin --bucket carts': 'already has a token',
     'grant ../shop --bucket carts': 'no name for Kubernetes',
-    'grant shop --bucket=': 'would refuse',
+    'grant shop --bucket=': 'Give a bucket',
     'grant shop --bucket carts --expires 90': 'such as 90d',
     'grant shop --bucket carts --expires 90d': 'circlet kubernetes upgrade',
     'revoke shop': 'It has: admin',
