@@ -140,7 +140,7 @@ it('the listeners refuse a Host that is not allowed, except for health probes', 
   const statusesFor = async (host: string) => {
     const headers = { ...OWN, host };
     const responses = await Promise.all([
-      send(cluster, 'PUT', '/v1/kv/b/k', headers),
+      send(cluster, 'PUT', '/v1/kv/b/k', { host }),
       send(cluster, 'GET', '/dev/replicas', headers),
       send({ url: cluster.adminUrl }, 'GET', '/v1/hints', headers),
       send(cluster, 'GET', '/healthz/live', headers),
