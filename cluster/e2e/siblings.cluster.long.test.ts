@@ -34,10 +34,11 @@ it('a read that sends a context returns a state at least that new through any co
 it('a conditional put or a delete retried through another coordinator succeeds, and spares later writes', async () => {
   const [first, second] = [clientAt(cluster.urls[0]), clientAt(cluster.urls[1])];
   const key = ['again', 'one'] as const;
-  const create = { ifAbsent: true, idempotencyKey: 'create' };
-  await first.put(...key, 'mine', create);
-  const again = await second.put(...key, 'mine', create);
-  await expect(second.put(...key, 'theirs', { ifAbsent: true })).rejects.toMatchObject({
+  const { context, etag: ifMatch } = await first.put(...key, 'first');
+  const change = { context, ifMatch, idempotencyKey: 'change' };
+  await first.put(...key, 'mine', change);
+  const again = await second.put(...key, 'mine', change);
+  await expect(second.put(...key, 'theirs', { context, ifMatch })).rejects.toMatchObject({
     code: 'precondition_failed',
   });
   await expect(first.delete(...key, { idempotencyKey: 'remove' })).rejects.toMatchObject({ status: 400 });
