@@ -628,7 +628,10 @@ describe('a revision in If-Match', () => {
   ])('guards %s %s by every digit', async (method, path, status) => {
     const test = testApp();
     await send(test, 'PUT');
-    const at = (revision: bigint) => ({ path, ...ttl('60', { 'if-match': `revision=${revision}` }) });
+    const at = (revision: bigint) => {
+      const headers = { 'if-match': `revision=${revision}` };
+      return { path, ...(path === TOUCH ? ttl('60', headers) : { headers }) };
+    };
     expect(await statusOf(test, method, at(FIRST_REVISION + 1n))).toBe(412);
     expect(await statusOf(test, method, at(FIRST_REVISION))).toBe(status);
   });
