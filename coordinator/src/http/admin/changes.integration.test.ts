@@ -222,6 +222,24 @@ describe('replacing a dead member that holds hints', () => {
     expect((await commit(test, REPLACE)).status).toBe(200);
   });
 
+  it.each([
+    ['is refused', changeResponse('refused', { reason: 'node-5 does not respond' })],
+    [
+      'finds the member alive',
+      changeResponse('planned', {
+        digest: 'x'.repeat(16),
+        document: beginChange(OWNED, { kind: 'replace', name: 'node-1', by: candidate, isDead: false }),
+      }),
+    ],
+  ])('hints are not given up unasked if the plan before the commit %s', async (_, replanned) => {
+    const test = new AdminTest();
+    const hintsHeld = [hintsFor('node-2', { keys: 4, bytes: 300 })];
+    test.cluster.status.set('node-1', { reachable: false, lastReport: nodeReport({ hintsHeld }) });
+    test.changeResponses.push(replanned, changeResponse('proposed', {}));
+    expect((await commit(test, REPLACE)).status).toBe(409);
+    expect(test.changeRequests.map(({ planDigest }) => planDigest)).toEqual([undefined]);
+  });
+
   it('a replacement is not committed if planning it times out', async () => {
     const test = new AdminTest();
     test.changeResponses.push({ kind: 'noResponse', why: 'silent' });

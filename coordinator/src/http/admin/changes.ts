@@ -36,6 +36,8 @@ import {
 export const CHANGE_BYTES_MAX = 64 * 1024;
 const DIGEST_PREFIX = '/v1/changes/';
 const CANCEL: TopologyChange = { verb: 'cancel', names: [], weight: 0 };
+const OUTDATED =
+  'the cluster has changed since this was planned, or the digest is of another change: plan it again';
 const WAY_FORWARD = 'Bring a dead node back first, or commit with "loseData": true (--lose-data).';
 
 interface Loss {
@@ -78,10 +80,13 @@ export class ChangeHandler {
     if ((change.verb === 'replace' || change.verb === 'remove') && !losesData) {
       const planned = await this.port.change(change, undefined);
       if (planned.kind === 'noResponse') return this.respond(planned, digest);
-      // No document means that the change can no longer be planned, for example because it was already
-      // committed.
-      const loss = planned.document && this.lossOf(planned.document);
-      if (loss !== undefined && loss.givenUp.length > 0) return { problem: lossProblem(loss), headers: {} };
+      // Another plan says nothing about the loss of this one, which may be valid again when the commit arrives.
+      if (planned.document !== undefined && planned.digest !== digest) return this.refuse(OUTDATED);
+      // A refused plan must not end the commit, which may be a repeat of one that has succeeded.
+      const loss = this.lossOf(
+        planned.document === undefined ? this.unreachableIn(change) : removedIn(planned.document),
+      );
+      if (loss.givenUp.length > 0) return { problem: lossProblem(loss), headers: {} };
     }
     const checked = await this.check(change);
     if ('refusal' in checked) return this.refuse(checked.refusal);
@@ -152,12 +157,10 @@ export class ChangeHandler {
    * Returns what a change could lose. A live member hands over its rows and hints before it leaves, but a dead
    * one is removed in the first epoch.
    */
-  private lossOf({ members }: Topology): Loss {
+  private lossOf(isGivenUp: (name: string) => boolean): Loss {
     const { cluster } = this.port;
     const { topology } = ringOf(cluster);
-    const dead = topology.members
-      .filter((member) => !isRemoved(member))
-      .filter(({ name }) => members.every((member) => member.name !== name || isRemoved(member)));
+    const dead = topology.members.filter((member) => !isRemoved(member) && isGivenUp(member.name));
     // A joining member takes no hints, and its copy of a write counts only together with an owner's.
     const holders = dead.filter(({ state }) => state !== 'joining').map(({ name }) => name);
     const warning = lastCopiesWarning({
@@ -174,6 +177,10 @@ export class ChangeHandler {
       })
       .filter(({ keys }) => keys !== 0 || warning !== undefined);
     return { givenUp, warning };
+  }
+
+  private unreachableIn({ names }: TopologyChange): (name: string) => boolean {
+    return (name) => names.includes(name) && !this.port.cluster.node(name).reachable;
   }
 
   private respond(
@@ -207,7 +214,7 @@ export class ChangeHandler {
                 }));
         const room = checkReceivers(this.port.cluster, document) ?? checkRoom(disk ?? []);
         if ('refusal' in room) return this.refuse(room.refusal);
-        const loss = this.lossOf(document);
+        const loss = this.lossOf(removedIn(document));
         const warnings = [
           ...(loss.warning === undefined ? [] : [`${loss.warning}. ${WAY_FORWARD}`]),
           ...room.warnings,
@@ -317,6 +324,10 @@ function parseDigest(path: string): TopologyDigest {
 
 function hexOf(digest: TopologyDigest): string {
   return Buffer.from(digest, 'latin1').toString('hex');
+}
+
+function removedIn({ members }: Topology): (name: string) => boolean {
+  return (name) => members.every((member) => member.name !== name || isRemoved(member));
 }
 
 /** Only an operator's explicit consent discards an acknowledged hint (rule 6), or the last copy of a write (rule 45). */
