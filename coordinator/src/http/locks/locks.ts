@@ -20,7 +20,6 @@ import { atomicKeyOf, bucketOf, keyInPath } from '../parse/key-path.ts';
 import { booleanOf } from '../parse/query.ts';
 import { leaseParam, lockWaitSeconds, optionalLeaseParam } from '../parse/quorum-params.ts';
 import { type Reply, uncachedReply } from '../reply.ts';
-import { refuseBody } from '../parse/ignored.ts';
 import type { HttpRequest } from '../request.ts';
 import { type OpenWatches, SHUTTING_DOWN } from '../watch/open-watches.ts';
 import { lockValueOf, renewedValueOf } from './value-headers.ts';
@@ -54,7 +53,6 @@ export class LockHandler {
 
   async acquire(request: HttpRequest): Promise<Reply> {
     const name = nameOf(request);
-    await refuseBody(request, NO_BODY);
     const ttlSeconds = leaseSecondsOf(request, TTL_SECONDS);
     const named = namedContender(request, name);
     const action: Acquire = {
@@ -170,10 +168,6 @@ function authorize({ principal }: HttpRequest, bucket: string): void {
   principal.authorize('write', bucket);
   principal.authorize('read', bucket);
 }
-
-/** The sender of {"ttl": 60} would count on a lease that it does not have. */
-const NO_BODY =
-  'A lock takes no body. Send the headers Circlet-TTL and Circlet-Lock-Value, and wait=SECONDS in the query.';
 
 /**
  * Returns the contender that the request's Idempotency-Key names. The TTL is part of the name, so that no request

@@ -40,7 +40,11 @@ const TAKES: Readonly<Partial<Record<string, Takes>>> = {
   deleteAtomic: { headers: OF_DELETE, hasNoBody: true },
   touchAtomic: { headers: [...OF_DELETE, 'Circlet-TTL'], hasNoBody: true },
   transaction: { headers: RETRIES, advice: IN_BODY },
-  acquireLock: { headers: [...OF_LOCK, 'Circlet-Short-Lease', 'Circlet-Reserve'] },
+  acquireLock: {
+    headers: [...OF_LOCK, 'Circlet-Short-Lease', 'Circlet-Reserve'],
+    hasNoBody: true,
+    advice: 'Send the headers Circlet-TTL and Circlet-Lock-Value, and wait=SECONDS in the query.',
+  },
   renewLock: { headers: [...OF_LOCK, 'Circlet-Lock-Sequence'], hasNoBody: true },
   // A client gives up an acquisition by repeating its headers.
   releaseLock: { headers: [...OF_LOCK, 'Circlet-Short-Lease', 'Circlet-Reserve'], hasNoBody: true },
@@ -48,8 +52,6 @@ const TAKES: Readonly<Partial<Record<string, Takes>>> = {
 
 /** Some libraries send `{}` or `null` unasked. */
 const EMPTY_BODY_BYTES_MAX = 'null'.length;
-
-const NO_BODY = 'This request takes no body, only headers and a query; nothing was changed.';
 
 const BY_NAME = new Map(DIRECTIVES.map((name) => [name.toLowerCase(), name]));
 const KNOWN = `${REQUEST_HEADERS.join(', ')} and Circlet-Meta-NAME`;
@@ -70,24 +72,25 @@ export function refuseIgnored(request: HttpRequest, routeId: string): Promise<vo
       );
     // Generated clients send an unset header as an empty one.
     if (directive !== undefined && !headers.includes(directive) && request.header(name) !== '')
-      throw invalidParameter(
-        'header',
-        `This request takes no ${directive}; nothing was changed. ${advice}`.trimEnd(),
-      );
+      throw invalidParameter('header', takesNo(directive, advice));
   }
   if (takes === undefined && Object.keys(parseQuery(request.query)).length > 0)
-    throw invalidParameter('unknown', 'This request takes no query parameters; nothing was changed.');
+    throw invalidParameter('unknown', takesNo('query parameters', advice));
   const mayHaveBody =
     Number(request.header('content-length')) > 0 || request.header('transfer-encoding') !== undefined;
-  return hasNoBody && mayHaveBody ? refuseBody(request, NO_BODY) : undefined;
+  return hasNoBody && mayHaveBody ? refuseBody(request, advice) : undefined;
 }
 
-export async function refuseBody(request: HttpRequest, detail: string): Promise<void> {
+function takesNo(part: string, advice: string): string {
+  return `This request takes no ${part}; nothing was changed. ${advice}`.trimEnd();
+}
+
+async function refuseBody(request: HttpRequest, advice: string): Promise<void> {
   try {
     await request.body(EMPTY_BODY_BYTES_MAX, {});
   } catch (error) {
     if (!(error instanceof Refused && error.problem.code === 'value_too_large')) throw error;
-    throw invalidParameter('body', detail);
+    throw invalidParameter('body', takesNo('body', advice));
   }
 }
 
