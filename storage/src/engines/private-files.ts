@@ -6,7 +6,7 @@ import { fileCause } from '@circlet/shared/io/file-errors.ts';
 /** The permissions of the group and of others. */
 const OF_OTHERS = 0o077;
 
-/** Stores and their copies, with their WALs, events and locks. Every release creates the other side files private, or without data. */
+/** Stores and their copies, with their WALs, events and locks. The other side files are created private, or hold no data. */
 const OF_A_STORE =
   /^store\.(?:sqlite|rocksdb)(?:\.(?:damaged(?:-\d+)?|restoring|copy|replaced|unreadable))?(?:-wal|-events|\.lock)?$/;
 
@@ -19,8 +19,8 @@ export function createPrivately(): void {
 }
 
 /**
- * Closes a store that exists already to other users. An earlier release, a copy or Kubernetes's `fsGroup` may have opened
- * it. The directory and its other files are the operator's, and keep their modes.
+ * Closes a store that exists already to other users. A copy or Kubernetes's `fsGroup` may have opened it. The directory
+ * and its other files are the operator's, and keep their modes.
  */
 export function makeStorePrivate(dataDir: string, log: (entry: LogEvent) => void): void {
   for (const name of readdirSync(dataDir).filter((each) => OF_A_STORE.test(each))) {
