@@ -84,7 +84,7 @@ export class ChangeHandler {
       if (planned.document !== undefined && planned.digest !== digest) return this.refuse(OUTDATED);
       // A refused plan must not end the commit, which may be a repeat of one that has succeeded.
       const loss = this.lossOf(
-        planned.document === undefined ? this.unreachableIn(change) : removedIn(planned.document),
+        planned.document === undefined ? this.unreachableIn(change.names) : removedIn(planned.document),
       );
       if (loss.givenUp.length > 0) return { problem: lossProblem(loss), headers: {} };
     }
@@ -179,7 +179,7 @@ export class ChangeHandler {
     return { givenUp, warning };
   }
 
-  private unreachableIn({ names }: TopologyChange): (name: string) => boolean {
+  private unreachableIn(names: readonly string[]): (name: string) => boolean {
     return (name) => names.includes(name) && !this.port.cluster.node(name).reachable;
   }
 
