@@ -7,7 +7,7 @@ async function iterationsUntil(method: 'defer' | 'afterPoll', pauseMsAt: (iterat
   let nowMs = 0;
   const clock = vi.spyOn(performance, 'now').mockImplementation(() => nowMs);
   onTestFinished(() => clock.mockRestore());
-  const run = vi.fn();
+  const run = vi.fn<() => void>();
   new PollingScheduler()[method](run);
   let iterations = 0;
   while (run.mock.calls.length === 0 && iterations < 20) {
