@@ -240,3 +240,48 @@ it('all rights are tested before any step, and the audit log has what was refuse
   expect(lines('audit_deletes')).toMatchObject([{ bucket, count: 1 }]);
   expect(JSON.stringify(logged)).not.toContain('secret');
 });
+
+const create = (key: string) => put(key, { ifNoneMatch: '*' });
+
+it('a failed create outranks a bound in every order of the operations', async () => {
+  await commit([put('event'), put('quota')]);
+  const [event, quota, fresh] = [create('event'), add('quota', { max: 1 }), create('fresh')];
+  for (const operations of [
+    [event, quota, fresh],
+    [quota, event, fresh],
+    [quota, fresh, event],
+    [fresh, quota, event],
+  ])
+    expect(await commit(operations, { 'idempotency-key': randomUUID() })).toMatchObject({
+      status: 412,
+      operation: operations.indexOf(event),
+      outcome: 'none',
+    });
+  expect(await commit([quota, fresh])).toMatchObject({ code: 'out_of_range', operation: 0 });
+  expect(await stored()).toEqual({ event: 1, quota: 1 });
+});
+
+it('in groups too, every repeat of an admitted event is recognised although the quota is used up', async () => {
+  using submitted = vi.spyOn(pod, 'transaction');
+  const ids = Array.from({ length: 60 }, (_, i) => `${i % 20}`);
+  const url = `${cluster.url}/v1/transaction?timeout=30000`;
+  const results = await Promise.all(ids.map((id) => commit([add('quota', { max: 5 }), create(id)], {}, url)));
+  const admitted = ids.filter((_, i) => results[i]?.status === 200);
+  expect(admitted).toHaveLength(5);
+  for (const [i, { status }] of results.entries())
+    if (status !== 200) expect(status).toBe(admitted.includes(`${i % 20}`) ? 412 : 409);
+  const attempts = submitted.mock.settledResults.flatMap(({ value }) => value.attempts);
+  expect(attempts.some(({ group }) => (group?.size ?? 0) > 1)).toBe(true);
+});
+
+it('a bound is not blamed while it is unknown whether the created key has a value', async () => {
+  await commit([put('event'), put('quota')]);
+  using _ = vi
+    .spyOn(pod, 'atomic')
+    .mockResolvedValue({ kind: 'atomic', result: { kind: 'failed', failure: contended(undefined) } });
+  expect(await commit([add('quota', { max: 1 }), create('event')])).toMatchObject({
+    status: 429,
+    operation: 1,
+    outcome: 'none',
+  });
+});

@@ -1,13 +1,16 @@
 import { latin1 } from '@circlet/shared/codec/bytes.ts';
+import { TIMEOUT_MS_MIN } from '@circlet/shared/protocol/limits.ts';
 import type { FullKey } from '@circlet/shared/ring/key.ts';
 import { majorityOf } from '@circlet/shared/ring/too-few-members.ts';
 import { SNAPSHOT_BYTES_MAX } from '@circlet/shared/transaction/limits.ts';
 import type { AtomicCondition, RequestIdentity } from '../../core/atomic/contract.ts';
-import type {
-  Check,
-  TransactionCommitted,
-  TransactionOperation,
-  TransactionResponse,
+import {
+  type Check,
+  primaryOf,
+  type TransactionCommitted,
+  type TransactionFailed,
+  type TransactionOperation,
+  type TransactionResponse,
 } from '../../core/transactions/contract.ts';
 import {
   actionOf,
@@ -22,7 +25,7 @@ import { problemWithoutClock } from '../clock-unknown.ts';
 import type { Client, CoordinatorPort } from '../port.ts';
 import { type Problem, Refused } from '../problems.ts';
 import { digest8 } from '../write-id.ts';
-import { SNAPSHOT_TOO_LARGE, snapshotProblemOf, transactionProblemOf } from './problems.ts';
+import { atOperation, SNAPSHOT_TOO_LARGE, snapshotProblemOf, transactionProblemOf } from './problems.ts';
 
 export interface RequestedOperation {
   /** In its stored form. */
@@ -65,6 +68,8 @@ export interface TransactionServiceOptions {
   readonly nowMs: () => number | undefined;
 }
 
+const REFUSALS_OF_PATCHES = new Set(['out_of_range', 'wrong_type', 'value_too_large']);
+
 /** Runs transactions and snapshots, independently of HTTP. */
 export class TransactionService {
   private readonly options: TransactionServiceOptions;
@@ -93,8 +98,46 @@ export class TransactionService {
     );
     const { result } = response;
     if (result.kind === 'committed') return { ...response, result };
-    const problem = transactionProblemOf(result, operations, identity);
+    const leftMs = timeoutMs - (this.nowMs('write') - atMs);
+    const outranking = await this.failedCreate(result, operations, head.client, leftMs);
+    if (outranking !== undefined && 'detail' in outranking)
+      return { ...response, result: { kind: 'failed', problem: outranking } };
+    const problem = transactionProblemOf(outranking ?? result, operations, identity);
     return { ...response, result: { kind: 'failed', problem, isFinal: result.isFinal } };
+  }
+
+  /**
+   * An attempt ends at the first refusal that it meets. Suppose that a transaction counts an event against a quota and
+   * creates the event, and that the event comes again when the quota is used up. The caller must learn that it is a
+   * repeat. So after a patch is refused, this reads the keys that the transaction creates, and blames the first that has a
+   * value. If it cannot tell, it returns the problem of the read.
+   */
+  private async failedCreate(
+    { failure, operation }: TransactionFailed,
+    operations: readonly TransactionOperation[],
+    client: Client,
+    leftMs: number,
+  ): Promise<TransactionFailed | Problem | undefined> {
+    if (!REFUSALS_OF_PATCHES.has(failure.code) || operations[operation ?? -1]?.action.kind !== 'patch')
+      return undefined;
+    const timeoutMs = Math.max(TIMEOUT_MS_MIN, leftMs);
+    // The primary is tested before all others, so its condition has held.
+    const primary = primaryOf(operations);
+    const reads = operations.map(async ({ key, action }, index) =>
+      index !== primary && action.kind === 'put' && action.condition?.kind === 'absent'
+        ? await this.options.atomic.get({ key, client, timeoutMs })
+        : undefined,
+    );
+    for (const [index, read] of (await Promise.all(reads)).entries()) {
+      if (read?.kind === 'failed') return atOperation(index, { ...read.problem, outcome: 'none' });
+      if (read?.kind === 'found')
+        return {
+          kind: 'failed',
+          failure: { code: 'precondition_failed', etag: read.part.etag },
+          operation: index,
+        };
+    }
+    return undefined;
   }
 
   /** A key may be named more than once. */
