@@ -162,19 +162,16 @@ export async function run({
   circlet.close();
   seen['watch'] = { changes, mirrored: [...mirror], ended: [mirror.closed, (await waiting).done] };
 
-  const requests: string[] = [];
-  const batching = connect({
-    url,
-    autoBatch: true,
-    fetch: (address, init) => {
-      requests.push(new URL(address).pathname);
-      return fetch(address, init);
-    },
-  });
-  const handles = [batching.bucket(`${bucket}-batched`), batching.atomic(`${bucket}-batched`)];
+  const batching = connect({ url, autoBatch: true });
+  const name = `${bucket}-batched`;
+  const handles = [batching.bucket(name), batching.atomic(name)];
   await Promise.all(handles.map((handle) => handle.set('k', 'Zürich 🏔')));
-  requests.length = 0;
-  seen['batched'] = { values: await Promise.all(handles.map((handle) => handle.get('k'))), requests };
+  const reads = await Promise.all([false, true].map((atomic) => batching.raw.get(name, 'k', { atomic })));
+  // The second call begins while the first is in flight, so it waits for the end of its turn.
+  const first = handles[0]?.get('k');
+  await new Promise((resolve) => setTimeout(resolve));
+  const both = await Promise.all([first, handles[1]?.get('k')]);
+  seen['batched'] = { values: both, traces: new Set(reads.map((read) => read.traceId)).size };
 
   const dead = await failureOf(connect({ url: deadUrl, retry: false }).raw.put(bucket, 'private-key', 'v'));
   seen['dead'] = { code: dead.code, namesKey: dead.message.includes('private-key') };

@@ -8,7 +8,10 @@ import { isRecord } from '../src/option-types.ts';
  */
 vi.mock(import('../src/connect.ts'), async (importOriginal) => {
   const original = await importOriginal();
-  const connect = (options: Partial<Connect.ConnectOptions> = {}): Connect.Circlet =>
-    original.connect(isRecord(options) ? { autoBatch: true, ...options } : options);
+  const connect = (options: Partial<Connect.ConnectOptions> = {}): Connect.Circlet => {
+    if (!isRecord(options)) return original.connect(options);
+    const batching = { autoBatch: true, ...options } as Connect.ConnectOptions;
+    return (batching.transport ?? batching.fetch) ? original.clientOf(batching) : original.connect(batching);
+  };
   return { ...original, connect };
 });

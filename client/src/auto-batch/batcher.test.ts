@@ -1,6 +1,9 @@
+import { AsyncLocalStorage } from 'node:async_hooks';
+import { mock } from 'node:test';
 import { setImmediate } from 'node:timers/promises';
 import { beforeEach, describe, expect, it, onTestFinished, vi } from 'vitest';
 import { failureOf, range, textOf } from '../../testing/helpers.ts';
+import { clientOf } from '../connect.ts';
 import {
   type Circlet,
   type ConnectOptions,
@@ -65,7 +68,7 @@ function setUp(script = healthy, options?: Partial<ConnectOptions>) {
     sent.push(request);
     return await script(request);
   };
-  const client = connect({ url: URL, transport: { send }, autoBatch: true, ...options });
+  const client = clientOf({ url: URL, transport: { send }, autoBatch: true, ...options });
   const warn = vi.spyOn(console, 'warn').mockReturnValue();
   onTestFinished(() => warn.mockRestore());
   /** The keys of each batch, and the method and key of each other request. */
@@ -216,6 +219,49 @@ describe('what shares a batch', () => {
   });
 });
 
+describe("the callers' async contexts", () => {
+  const user = new AsyncLocalStorage<string>();
+
+  it.each([
+    ['has a token of its own', healthy, { token: () => user.getStore() }],
+    ['goes alone after its batch was refused', forBatches(() => reply(404, '')), {}],
+  ])('a call that %s is sent in its own', async (_name, script, options) => {
+    const senders: unknown[] = [];
+    const { keys } = setUp((request) => {
+      if (!isBatch(request)) senders.push(user.getStore());
+      return script(request);
+    }, options);
+    const users = ['ada', 'bob', 'cyd'];
+    await Promise.all(users.map((name) => user.run(name, () => keys.get(name))));
+    expect(senders).toEqual(users);
+  });
+
+  it('a custom fetch or transport, which could read them, is refused', () => {
+    const senders: Partial<ConnectOptions>[] = [
+      { fetch: (url, init) => fetch(url, init) },
+      { transport: { send: async (request) => await healthy(request) } },
+    ];
+    for (const own of senders)
+      expect(() => connect({ url: URL, autoBatch: true, ...own })).toThrow('autoBatch cannot be combined');
+    expect(connect({ url: URL, autoBatch: true, fetch })).toHaveProperty('atomic');
+  });
+});
+
+it("node:test's mock timers hang no call", async () => {
+  const [first, second] = [Promise.withResolvers<void>(), Promise.withResolvers<void>()];
+  const { keys } = setUp(async (request) => {
+    if (request.path.includes('/first')) await (first.resolve(), second.promise);
+    return await healthy(request);
+  });
+  mock.timers.enable({ apis: ['setImmediate'] });
+  onTestFinished(() => mock.timers.reset());
+  const inFlight = keys.get('first');
+  await first.promise;
+  expect(await keys.get('second')).toBe(1);
+  second.resolve();
+  await inFlight;
+});
+
 describe('signals', () => {
   it('a call that is aborted while its batch waits for a connection is not sent', async () => {
     const { script, open } = gate();
@@ -360,7 +406,7 @@ describe('failures', () => {
   });
 
   it.each([
-    ...[403, 404, 405, 413].map(
+    ...[302, 308, 403, 404, 405, 413].map(
       (status) => [`a proxy's ${status}`, forBatches(() => reply(status, ''))] as const,
     ),
     ['a coordinator of 0.4.0', failingEach(400, { code: 'invalid_parameter', reason: 'operation' })] as const,

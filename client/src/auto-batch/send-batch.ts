@@ -9,15 +9,14 @@ import {
   type TransportResponse,
 } from '../transport/transport.ts';
 import type { Operation } from './operation.ts';
-import { ALONE, type Split, split } from './split.ts';
+import { type ALONE, type Split, split } from './split.ts';
 
 /** The first attempt at a call, which waits for its batch. */
 export interface Member {
   readonly attempt: Attempt;
   readonly request: TransportRequest;
   readonly operation: Operation;
-  readonly sendAlone: () => Promise<TransportResponse>;
-  readonly resolve: (response: TransportResponse | Promise<TransportResponse>) => void;
+  readonly resolve: (response: TransportResponse | typeof ALONE) => void;
   readonly reject: (error: unknown) => void;
 }
 
@@ -87,14 +86,7 @@ export async function sendBatch(
     const member = sent[at] as Member;
     if (!wanted.has(member)) continue;
     if (part instanceof CircletError) member.reject(part);
-    else if (part === ALONE) member.resolve(sendAgain(member));
     else member.resolve(part);
   }
   return outcome.refusal;
-}
-
-/** The batch has applied nothing for this member, so its outcome is certain again while it waits for a connection. */
-function sendAgain({ attempt, sendAlone }: Member): Promise<TransportResponse> {
-  attempt.isSent = false;
-  return sendAlone();
 }

@@ -20,7 +20,8 @@ export interface Split {
 
 /** Turns the response to a batch into what each of its requests would have received. */
 export function split(response: TransportResponse, operations: readonly Operation[]): Split {
-  if (response.status >= 400) return splitFailure(response, operations);
+  // No coordinator redirects, so a 3xx is a proxy's refusal, as with a login page.
+  if (response.status >= 300) return splitFailure(response, operations);
   let results: readonly wire.BatchResult[];
   try {
     results = batchJson(response, operations.length) as readonly wire.BatchResult[];
