@@ -56,7 +56,7 @@ const NOT_QUICK = [...exclude, '**/*.{smoke,integration,cluster,long,waiting,rel
 const WITHOUT_AUTO_BATCH = [
   'client/src/auto-batch/**',
   'client/src/{examples.integration,final-refusal,json,types}.test.ts',
-  'client/src/**/{digits,event-stream,turns,waiting-room}.test.ts',
+  'client/src/**/{event-stream,turns,waiting-room}.test.ts',
 ];
 
 /** A file's name chooses its project, and tools/scripts/test.ts says which command runs which. */

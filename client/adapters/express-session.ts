@@ -1,5 +1,5 @@
 import { callbackify } from 'node:util';
-import { type AtomicBucket, CircletError, type RawClient, UNCHANGED } from '@circlet/client/index.ts';
+import { type AtomicBucket, type RawClient, UNCHANGED } from '@circlet/client/index.ts';
 import session, { type SessionData } from 'express-session';
 import { nameOf } from './names.ts';
 import { checked, clientOf, codeOf, type StoreOptions, ttlSecondsOf, type WithWrapper } from './options.ts';
@@ -101,27 +101,14 @@ export class CircletStore extends session.Store {
     run(done, async () => void (await this.#sessions.delete(await nameOf(id))));
   }
 
-  /** Reads raw pages, because a handle's `entries` leaves out the expiries. */
   override all(done: Callback<Record<string, SessionData>>): void {
     run(done, async () => {
       const entries: [string, SessionData][] = [];
-      let cursor: string | undefined;
-      do {
-        const page = await this.#raw.keyPage(this.#sessions.name, { atomic: true, values: true, cursor });
-        if (!page.complete)
-          throw new CircletError('Too few replicas answered to list all sessions.', {
-            code: 'incomplete_listing',
-            traceId: page.traceId,
-            retryable: true,
-          });
-        for (const { key, siblings } of page.objects)
-          for (const { value, expiresAt } of siblings) {
-            const stored = JSON.parse(new TextDecoder().decode(value)) as StoredSession;
-            const data = liveSessionOf(stored, expiresAt);
-            if (data !== undefined) entries.push([stored['circlet:id'] ?? key, data]);
-          }
-        ({ cursor } = page);
-      } while (cursor !== undefined);
+      const sessions = this.#sessions.entries({ onError: (error) => process.emitWarning(error) });
+      for await (const { key, value, expiresAt } of sessions) {
+        const data = liveSessionOf(value, expiresAt);
+        if (data !== undefined) entries.push([value['circlet:id'] ?? key, data]);
+      }
       return Object.fromEntries(entries);
     });
   }

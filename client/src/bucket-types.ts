@@ -3,7 +3,9 @@ import type { StandardSchema } from './codec.ts';
 import type { DeleteAllOptions } from './delete-all.ts';
 import type {
   CallOptions,
+  EntriesOptions,
   EntryToSet,
+  Listed,
   ListOptions,
   QuorumOptions,
   Replicas,
@@ -76,9 +78,9 @@ export interface Bucket<T> {
    */
   set(key: string, value: T, options?: WriteOptions): Promise<void>;
   /**
-   * Reads the value, calls `change` once, and stores and returns its result, with the old content type and metadata.
-   * This is not compare-and-set: when two clients
-   * update a key at once, both results are kept and go to `merge`. `change` must not wait for a write of the same key.
+   * Reads the value, calls `change` once, and stores and returns its result, with the old content type, metadata and
+   * expiry. This is not compare-and-set: when two clients update a key at once, both results are kept and go to `merge`.
+   * `change` must not wait for a write of the same key.
    *
    * @example
    * ```ts
@@ -120,15 +122,16 @@ export interface Bucket<T> {
    * ```
    */
   keys(options?: KeysOptions): AsyncGenerator<string, void, undefined>;
-  /** Like `keys`, with the values, which come in the same responses. */
-  entries(options?: KeysOptions): AsyncGenerator<[key: string, value: T], void, undefined>;
+  /** Like `keys`, with the values, which come in the same responses. Each `[key, value]` also has the fields of its entry. */
+  entries(options?: KeysOptions & EntriesOptions): AsyncGenerator<Listed<ValueEntry<T>>, void, undefined>;
   /**
    * The present state of a key, a prefix or the bucket, and then its changes, which may repeat or skip states. It
    * reconnects by itself, and ends on its signal.
    *
    * @example
    * ```ts
-   * for await (const change of circlet.bucket<boolean>('flags').watch({ prefix: 'shop/' })) {
+   * const tags = circlet.bucket<string[]>('tags', { merge: (lists) => [...new Set(lists.flat())] });
+   * for await (const change of tags.watch({ prefix: 'shop/' })) {
    *   if (change.type === 'set') console.log(change.key, change.value);
    * }
    * ```
@@ -139,8 +142,8 @@ export interface Bucket<T> {
    *
    * @example
    * ```ts
-   * const flags = await circlet.bucket<boolean>('flags').mirror();
-   * const isOpen = flags.get('shop/open') ?? false; // sends no request
+   * const tags = await circlet.bucket<string[]>('tags', { merge: (lists) => [...new Set(lists.flat())] }).mirror();
+   * const ofAda = tags.get('ada') ?? []; // sends no request
    * ```
    */
   mirror(options?: MirrorOptions<T>): Promise<Mirror<T>>;

@@ -257,7 +257,6 @@ describe('formats', () => {
   it.each([
     ['json', undefined, 'use delete()'],
     ['json', () => 1, 'function'],
-    ['json', { n: 1n }, 'BigInt'],
     ['json', [Number.NaN], 'NaN'],
     ['json', { tags: new Set([1]) }, 'Set'],
     ['json', Promise.resolve(1), 'Promise'],

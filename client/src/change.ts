@@ -1,4 +1,5 @@
 import { invalidParameter, type KeyRef, ValueError } from './errors.ts';
+import type { TtlOptions } from './types.ts';
 
 /** Not a `unique symbol`, which TypeScript would widen to `symbol` in `() => UNCHANGED`. */
 type Unchanged = symbol & { readonly circlet: 'unchanged' };
@@ -24,4 +25,9 @@ export function checkChanged(result: unknown, at: KeyRef): void {
       'The function given to update() returned undefined. Return the new value, or UNCHANGED to leave the key as it is. To remove the key, use delete().',
       at,
     );
+}
+
+/** A write that changes a value that the caller has read keeps its expiry, unless the call or the handle names a TTL. */
+export function keepsTtlAfterRead({ ttlSeconds, keepTtl }: TtlOptions): boolean {
+  return keepTtl ?? ttlSeconds === undefined;
 }

@@ -1,8 +1,11 @@
 import { isDeepStrictEqual } from 'node:util';
 import * as fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
+import * as z from 'zod';
+import { fromUtf8, toUtf8 } from './bytes.ts';
 import { Codec } from './codec.ts';
 import { ValueError } from './errors.ts';
+import { decodeJson } from './json.ts';
 
 const AT = { bucket: 'b', key: 'k' };
 const codec = new Codec<unknown>();
@@ -19,7 +22,6 @@ const encoded = (value: unknown, ...sources: string[]): string =>
 const REFUSED: [string, unknown][] = [
   ['NaN', Number.NaN],
   ['Infinity', Number.NEGATIVE_INFINITY],
-  ['BigInt', 1n],
   ['symbol', Symbol('s')],
   ['symbol', { [Symbol('s')]: 1 }],
   ['function', () => 1],
@@ -71,7 +73,7 @@ describe('JSON values', () => {
         { maxDepth: 4 },
         fc.oneof(
           fc.double({ noNaN: true, noDefaultInfinity: true }),
-          fc.constantFrom(-0, null, true, '\ud800'),
+          fc.constantFrom(-0, null, true, '\ud800', 2 ** 53, 2 ** 60, 1e20, -1e21, 2n ** 60n, -(10n ** 21n)),
           fc.string({ unit: 'binary' }),
         ),
         fc.constantFrom(...REFUSED.map(([, each]) => each)),
@@ -105,6 +107,45 @@ describe('JSON values', () => {
   });
 });
 
+describe('long integers', () => {
+  const integers = fc.oneof(
+    fc.bigInt(-(2n ** 70n), 2n ** 70n),
+    fc.bigInt(2n ** 53n - 9n, 2n ** 53n + 9n),
+    fc.double({ min: 1e15, max: 1e20, noNaN: true }).map((number) => BigInt(`${Math.round(number)}`)),
+  );
+
+  it('any integer is read with its digits, wherever it stands', async () => {
+    const property = fc.property(integers, (id) => {
+      for (const json of [`${id}`, `[${id}]`, `[0,${id}]`, `{"a":${id}}`, `{"a":\n${id}}`])
+        expect(encoded(decodeJson(json))).toBe(json.replace('\n', ''));
+    });
+    await fc.assert(property, { numRuns: 500 });
+  });
+
+  it('whatever JSON.stringify has written as a number is read as that number', async () => {
+    const numbers = fc.oneof(fc.double({ min: 1e15, max: 1e22, noNaN: true }), integers.map(Number));
+    await fc.assert(
+      fc.property(numbers, (number) => decodeJson(JSON.stringify(number)) === number),
+      { numRuns: 500 },
+    );
+  });
+
+  it('a schema that asks for a bigint gets the exact id, also one that JavaScript could have written as a number', async () => {
+    const ids = new Codec(undefined, z.coerce.bigint());
+    const property = fc.asyncProperty(
+      integers,
+      async (id) => (await ids.decode(ids.encode(id, AT), AT)) === id,
+    );
+    await fc.assert(property, { numRuns: 500, examples: [[1152921504606847000n]] });
+    const bytes = toUtf8('1152921504606847000');
+    expect(await new Codec(undefined, z.bigint()).decode(bytes, AT)).toBe(1152921504606847000n);
+    for (const schema of [z.number(), z.unknown()])
+      expect(await new Codec<unknown>(undefined, schema).decode(bytes, AT)).toBe(2 ** 60);
+  });
+});
+
+const SHARE = '0.12345678901234567890';
+
 describe('the numbers of a value that is written back', () => {
   it('any JSON that is written back unchanged keeps the digits of its numbers', async () => {
     const number = fc.stringMatching(/^-?(0|[1-9]\d{0,21})(\.\d{1,22})?(e-?\d{1,2})?$/);
@@ -127,7 +168,7 @@ describe('the numbers of a value that is written back', () => {
         typeof value === 'number' && (context?.source?.length ?? 0) > 15 ? context?.source : value,
       );
     await fc.assert(
-      fc.property(json, (text) => isDeepStrictEqual(exact(encoded(JSON.parse(text), text)), exact(text))),
+      fc.property(json, (text) => isDeepStrictEqual(exact(encoded(decodeJson(text), text)), exact(text))),
       { numRuns: 1_000, seed: 1 },
     );
   });
@@ -148,7 +189,18 @@ describe('the numbers of a value that is written back', () => {
       (v: { a: number }) => ({ b: v.a }),
       '{"b":9007199254740993}',
     ],
-    ['a number that is read as Infinity', '[1e400]', (v: object) => v, '[1e400]'],
+    [
+      'a pair of ids that a double cannot tell apart',
+      '{"from":9007199254740993,"to":9007199254740992}',
+      ({ from, to }: Record<string, unknown>) => ({ from: to, to: from }),
+      '{"from":9007199254740992,"to":9007199254740993}',
+    ],
+    [
+      'a long fraction that moves',
+      `{"a":${SHARE}}`,
+      ({ a }: Record<string, unknown>) => ({ b: a }),
+      `{"b":${SHARE}}`,
+    ],
     [
       'a new number that equals a rounded one',
       '{"a":1e-400}',
@@ -156,11 +208,19 @@ describe('the numbers of a value that is written back', () => {
       '{"a":1e-400,"b":0}',
     ],
   ])('%s has the right digits', (_case, stored, change, expected) => {
-    expect(encoded(change(JSON.parse(stored)), stored)).toBe(expected);
+    expect(encoded(Reflect.apply(change, undefined, [decodeJson(stored)]), stored)).toBe(expected);
   });
 
-  it('a value with two ids that round alike is refused, since they may have changed places', () => {
-    const stored = '{"from":9007199254740993,"to":9007199254740992}';
-    expect(() => encoded(JSON.parse(stored), stored)).toThrow('digits that JavaScript cannot keep');
+  it('a long fraction keeps its digits when it comes from another value, and an integer takes no spelling from there', () => {
+    const other = toUtf8(`{"share":${SHARE},"n":1.0,"big":1e+16}`);
+    const bytes = codec.encode({ part: Number(SHARE), n: 1, big: 1e16 }, AT);
+    expect(fromUtf8(codec.respell(bytes, AT, [], [other]))).toBe(
+      `{"part":${SHARE},"n":1,"big":10000000000000000}`,
+    );
+  });
+
+  it('a list with two fractions that round alike is refused, since they may have changed places', () => {
+    const stored = `[${SHARE},${SHARE}1]`;
+    expect(() => encoded(decodeJson(stored), stored)).toThrow('digits that JavaScript cannot keep');
   });
 });

@@ -80,6 +80,7 @@ const TYPES = {
   min: NUMBER,
   numberWrites: BOOLEAN,
   onChange: FUNCTION,
+  onError: FUNCTION,
   onProgress: FUNCTION,
   onStatus: FUNCTION,
   path: ['a string or a list of strings', (value) => [value].flat().every(isString)],

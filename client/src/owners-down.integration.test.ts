@@ -24,7 +24,7 @@ async function failingReads(fields: object, options?: QuorumOptions) {
     setMany: () => lists.setMany([['k', [1]]]),
     update: () => lists.update('k', () => [1]),
   };
-  return { proxy, writes };
+  return { proxy, lists, writes };
 }
 
 it.each([0, 1])(
@@ -51,6 +51,14 @@ it.each([{}, { pw: 1 }])('with %j, every write settles for the owner that is not
   expect(proxy.sent('PUT')).toHaveLength(3);
   // The batch's read is not repeated first.
   expect(proxy.sent('POST')).toHaveLength(1);
+});
+
+it('an update that settles for one owner keeps the expiry without waiting for the others', async () => {
+  const { proxy, lists, writes } = await failingReads({ got: 1, ownersDown: true });
+  await lists.set('k', [0], { ttlSeconds: 1000 });
+  await writes.update();
+  const put = proxy.sent('PUT').at(-1);
+  expect([put?.query.get('r'), put?.headers['circlet-ttl']]).toEqual(['1', expect.stringContaining('keep')]);
 });
 
 it('an update that must reach an owner does not start anew when all are down', async () => {

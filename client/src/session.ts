@@ -104,7 +104,7 @@ export class Session {
     } catch (error) {
       const failure = asCircletError(error);
       if (options.isFinal?.(failure) !== true || !this.maySettleForOne(failure, options)) throw error;
-      return await this.#readEvenIfStale(bucket, key, { ...options, r: 1 });
+      return { ...(await this.#readEvenIfStale(bucket, key, { ...options, r: 1 })), degraded: true };
     }
   }
 

@@ -59,7 +59,10 @@ export interface RawDeleteOptions extends CallOptions, KeySpaceOptions {
 export interface TtlOptions {
   /** The value expires this long after the write. 0 keeps it for ever, even if its bucket has a TTL. */
   readonly ttlSeconds?: number | undefined;
-  /** Keeps the key's present expiry. `ttlSeconds` then applies only to a key that has none. */
+  /**
+   * Keeps the key's present expiry. `ttlSeconds` then applies only to a key that has none. It is the default of a call that
+   * changes a value that it has read, such as `update`, unless the call or the handle has `ttlSeconds`.
+   */
   readonly keepTtl?: boolean | undefined;
 }
 
@@ -216,6 +219,18 @@ export interface ListOptions extends KeyRange, RequestOptions {
   /** The most keys to list in all. */
   readonly limit?: number | undefined;
 }
+
+export interface EntriesOptions extends ListOptions {
+  /**
+   * With it, the listing skips each value for which `get` would throw, such as one that fails the schema, and reports it
+   * here. Such a value does not count towards `limit`. Without it, the listing throws there.
+   */
+  readonly onError?: ((error: Error, key: string) => void) | undefined;
+}
+
+/** An item of `entries`: a pair that also has the properties of the key's entry. */
+export type Listed<E extends ValueEntry<unknown>> = [key: string, value: E['value']] &
+  E & { readonly key: string };
 
 export interface KeyPageOptions extends KeyRange, RequestOptions, KeySpaceOptions {
   /** From the previous page. */

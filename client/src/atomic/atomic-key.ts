@@ -11,6 +11,9 @@ export interface Stored
     Pick<Sibling, 'contentType' | 'meta'>,
     Pick<WriteResult, 'traceId'> {}
 
+export const NO_VALUE_TO_PATCH =
+  'The key has no value, and a handle with a schema does not create one from a patch or the increment of a field. Create the value first; nothing was written.';
+
 /** The requests for one atomic key, with bytes as values and without queueing. A `deadlineMs` bounds each request. */
 export class AtomicKey {
   readonly bucket: string;

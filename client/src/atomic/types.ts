@@ -3,8 +3,10 @@ import type { StandardSchema } from '../codec.ts';
 import type { DeleteAllOptions } from '../delete-all.ts';
 import type { Disposal } from '../disposal.ts';
 import type {
+  EntriesOptions,
   EntryToSet,
   Expiry,
+  Listed,
   ListOptions,
   LockHolder,
   PatchOperation,
@@ -18,7 +20,10 @@ import type { KeyChange, Mirror, MirrorOptions, WatchOptions } from '../watch/ty
 export interface AtomicBucketOptions<T> {
   /** How values are stored: `json` by default. `increment` and `patch` need JSON. */
   readonly format?: 'json' | 'text' | 'bytes' | undefined;
-  /** Checks every value that is read or written whole. It does not see the result of `increment` or `patch`. */
+  /**
+   * Checks every value that is read or written whole. It does not see the result of `increment` or `patch`, so with a schema,
+   * `patch` and the increment of a field do not create a key.
+   */
   readonly schema?: StandardSchema<T> | undefined;
   /** The TTL of writes and touches that name none. */
   readonly ttlSeconds?: number | undefined;
@@ -153,7 +158,7 @@ export interface AtomicBucket<T> {
   create(key: string, value: T, options?: AtomicWriteOptions): Promise<Version | undefined>;
   /**
    * Stores the value if the key still has the expected version, or is still missing if `expected` is undefined.
-   * Otherwise it returns undefined.
+   * Otherwise it returns undefined. The value keeps its expiry, unless the call or the handle names a TTL.
    *
    * @example
    * ```ts
@@ -171,7 +176,8 @@ export interface AtomicBucket<T> {
   ): Promise<Version | undefined>;
   /**
    * Replaces the value with the result of `change`, and returns that. If another client writes in between, it
-   * backs off and calls `change` again. `change` must not wait for a write of the same key.
+   * backs off and calls `change` again. `change` must not wait for a write of the same key. The value keeps its expiry,
+   * unless the call or the handle names a TTL.
    *
    * @example
    * ```ts
@@ -228,8 +234,8 @@ export interface AtomicBucket<T> {
    * ```
    */
   keys(options?: ListOptions): AsyncGenerator<string, void, undefined>;
-  /** Like `keys`, with the values, which come in the same responses. */
-  entries(options?: ListOptions): AsyncGenerator<[key: string, value: T], void, undefined>;
+  /** Like `keys`, with the values, which come in the same responses. Each `[key, value]` also has the fields of its entry. */
+  entries(options?: EntriesOptions): AsyncGenerator<Listed<Entry<T>>, void, undefined>;
   /**
    * The present state of a key, a prefix or the bucket, and then its changes, which may repeat or skip states. It
    * reconnects by itself, and ends on its signal.

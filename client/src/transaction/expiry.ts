@@ -1,3 +1,4 @@
+import { keepsTtlAfterRead } from '../change.ts';
 import type { TtlOptions } from '../types.ts';
 import type { Target } from './handles.ts';
 
@@ -12,6 +13,11 @@ export function expiryOf({ options }: Target, { ttlSeconds, keepTtl }: TtlOption
   const given: unknown = ttlSeconds ?? options.ttlSeconds;
   const seconds = given === undefined ? undefined : Number(given);
   return { ttlSeconds: seconds, keepTtl, fallbackSeconds: (keepTtl && seconds) || 0 };
+}
+
+/** A set that names no TTL keeps the expiry of a value that the caller has read. */
+export function afterRead(expiry: Expiry): Expiry {
+  return { ...expiry, keepTtl: keepsTtlAfterRead(expiry) };
 }
 
 /** For a later step that keeps the expiry. `earlier` is undefined after a delete, which leaves none to keep. */

@@ -7,7 +7,6 @@ import { checkedOptions, IDENTITY, REQUEST } from '../options.ts';
 import { abortable } from '../transport/abort.ts';
 import { withDeadline } from '../transport/deadline.ts';
 import type { RequestOptions } from '../types.ts';
-import { Digits } from './digits.ts';
 import type { Handles, Target } from './handles.ts';
 import { Plan } from './plan.ts';
 import { commit, readSnapshot } from './requests.ts';
@@ -41,7 +40,7 @@ export function transactions(client: AtomicParts, handles: Handles, defaults: Re
           call('commit()', given, IDENTITY, (options) => commit(client, plan.operations(), options)),
         );
       };
-      return Object.assign(new Steps(handles, plan, new Digits()), { commit: commitPlan });
+      return Object.assign(new Steps(handles, plan), { commit: commitPlan });
     },
 
     transact: (work, given) =>
