@@ -51,6 +51,9 @@ it.each([
   ['order.md', 'orders.ts'],
   ['rate-limit.md', 'rate-limit.ts'],
   ['leader.md', '../leader/worker.ts'],
+  ['newest-first.md', 'newest-first.ts'],
+  ['../operations/proxies.md', 'gateway.ts'],
+  ['../reference/traces.md', 'traced-event.ts'],
 ])('the page %s shows the tested %s', (page, file) => {
   const read = (path: string) => readFileSync(join(import.meta.dirname, path), 'utf8');
   expect(read(`../../docs/recipes/${page}`)).toContain(`\n${read(file)}\`\`\`\n`);
