@@ -68,7 +68,7 @@ it('the README and "Try a failure" stay true while NATS stalls and restarts', {
   } finally {
     await faults.stop();
   }
-  expect(requests).toHaveLength(4);
-  expect(requests[3]?.siblings).toEqual(['tea', 'cake']);
+  expect(requests).toHaveLength(6);
+  expect(requests[5]?.siblings).toEqual(['tea', 'cake']);
   expect(failure.at(-1)?.prints).toBe('still here');
 });

@@ -43,7 +43,7 @@ say('Ada starts, and becomes the leader.', await nextChange());
 say('A follower looks for the leader.', await nextLeader());
 
 const stopBob = start('bob');
-await connect({ url: cluster.url }).bucket('flags').set('reports/pdf', true);
+await connect({ url: cluster.url }).atomic('flags').set('reports/pdf', true);
 say('Bob stands by. The flag is turned on.', await nextChange());
 
 await stopAda();

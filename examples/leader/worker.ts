@@ -19,7 +19,7 @@ export async function work(
   signal: AbortSignal,
 ): Promise<void> {
   // Every worker follows the flags, so a new leader has them at once.
-  await using flags = await circlet.bucket<boolean>('flags').mirror({ prefix: 'reports/' });
+  await using flags = await circlet.atomic<boolean>('flags').mirror({ prefix: 'reports/' });
   while (!signal.aborted) {
     try {
       await using lock = await circlet
