@@ -12,20 +12,20 @@ export function banner(
   dataDir: string | undefined,
   hasTraces = false,
 ): string {
-  const key = `${url}/v1/kv/demo/hello`;
+  const key = `${url}/v1/atomic/demo/hello`;
   return `
   Circlet is serving at ${url}   (version ${VERSION}, ${replicas.length} storage nodes, 1 coordinator, data in ${dataDir ?? 'memory'})
   The console is at ${url}/console
 
-    curl -i -X PUT '${key}?replace=1' -H 'Content-Type: text/plain' -d 'hello, world'
+    curl -i -X PUT ${key} -H 'Content-Type: text/plain' -d 'hello, world'
     curl -i ${key}
     curl -s ${url}/v1/cluster/nodes
 
-  A bucket has two separate kinds of key. Most programs should start with atomic keys, which always
-  have one value. To try one, PUT and GET ${url}/v1/atomic/demo/hello
+  A bucket has two separate kinds of key. Most programs should start with these atomic keys, which
+  always have one value.
 
   The keys under /v1/kv are ordinary keys, which accept writes even without a majority. If two PUTs
-  are concurrent, or the second lacks replace=1, both values stay as siblings, and a GET then
+  are concurrent, or the second lacks ?replace=1, both values stay as siblings, and a GET then
   answers 300. To let the last write win instead, set reconcile=lww on the bucket:
 
     curl -X PUT ${url}/v1/buckets/demo -H 'Content-Type: application/json' -d '{"reconcile":"lww"}'

@@ -29,12 +29,11 @@ it('a development cluster with --memory writes no file, and its banner shows how
   const [put = '', get = '', , setLww = ''] = banner.match(/curl .*/g) ?? [];
   const paste = async (...lines: string[]) => (await run('sh', ['-c', lines.join('\n')])).stdout;
   expect(await paste(put, put.replace('hello, world', 'again'), get)).toMatch(/200 OK.*again$/s);
-  expect(await paste(put.replace('?replace=1', ''), get)).toContain('300 Multiple Choices');
-  expect(await paste(setLww, put.replace('?replace=1', '').replace('hello, world', 'last'), get)).toMatch(
+  const [putOrdinary = '', getOrdinary = ''] = [put, get].map((line) => line.replace('/atomic/', '/kv/'));
+  expect(await paste(putOrdinary, putOrdinary, getOrdinary)).toContain('300 Multiple Choices');
+  expect(await paste(setLww, putOrdinary.replace('hello, world', 'last'), getOrdinary)).toMatch(
     /200 OK.*\r\n\r\nlast$/s,
   );
-  const atomic = /\S+\/v1\/atomic\/\S+/.exec(banner)?.[0];
-  expect(await paste(`curl -X PUT ${atomic} -d 1`, `curl -X PUT ${atomic} -d 2`, `curl ${atomic}`)).toBe('2');
   child.kill('SIGTERM');
   expect(await once(child, 'exit')).toEqual([0, null]);
   expect(readdirSync(cwd)).toEqual([]);
