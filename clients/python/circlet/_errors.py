@@ -1,5 +1,7 @@
 import math
 from dataclasses import dataclass
+from itertools import pairwise
+from traceback import walk_tb
 from typing import Any, Self, cast
 
 import httpx
@@ -13,7 +15,7 @@ class CircletError(Exception):
 
     bucket: str | None = None
     key: str | None = None
-    """Where a transaction was refused."""
+    """Where a transaction was refused, or a listing could not read a value."""
     _attempts = math.inf
     """How many attempts the cause is worth. A wrong URL or certificate must not use up a long deadline."""
 
@@ -121,6 +123,22 @@ def is_refusal(error: CircletError) -> bool:
 def lacks_room(error: CircletError) -> bool:
     """While large responses fill a coordinator's memory, it refuses a batch but serves small gets."""
     return error.code == "overloaded" and error.problem.get("reason") != "rate"
+
+
+def interruption_behind(failure: Exception) -> OSError | None:
+    """Returns what a signal's handler has raised, such as TimeoutError, if httpx took that for the socket's.
+
+    A handler is known by its argument, which is the frame that it has interrupted.
+    """
+    match getattr(failure.__cause__, "args", None):
+        case (OSError() as error,):
+            for (outer, _), (inner, _) in pairwise(walk_tb(error.__traceback__)):
+                values = inner.f_locals.values()
+                if any(
+                    each is outer for value in values for each in (value if type(value) is tuple else [value])
+                ):
+                    return error
+    return None
 
 
 def problem_error(problem: dict[str, Any]) -> CircletError:

@@ -21,8 +21,10 @@ class Scheduler:
     """Its threads end when it has neither timers nor jobs."""
 
     def __init__(self) -> None:
-        mutex = threading.RLock()
-        self._timers_changed, self._jobs_changed = threading.Condition(mutex), threading.Condition(mutex)
+        # `with` takes the mutex itself. A signal's exception could leave a condition's locked.
+        self._mutex = threading.RLock()
+        self._timers_changed = threading.Condition(self._mutex)
+        self._jobs_changed = threading.Condition(self._mutex)
         self._timers: list[Timer] = []  # Sorted, so that one can be cancelled.
         self._jobs: list[Timer] = []  # A heap.
         self._numbers = count()
@@ -32,7 +34,7 @@ class Scheduler:
     def at(self, time: float, action: Job) -> Timer:
         """Runs an action that does not block, even while all workers hang."""
         timer = (time, next(self._numbers), action)
-        with self._timers_changed:
+        with self._mutex:
             if not self._is_ticking:
                 threading.Thread(target=self._tick, name="circlet-timers", daemon=True).start()
                 self._is_ticking = True
@@ -44,7 +46,7 @@ class Scheduler:
         return timer
 
     def cancel(self, timer: Timer) -> None:
-        with self._timers_changed:
+        with self._mutex:
             index = bisect_left(self._timers, timer)
             if self._timers[index : index + 1] == [timer]:
                 del self._timers[index]
@@ -53,7 +55,7 @@ class Scheduler:
 
     def submit(self, within: float, job: Job) -> None:
         """Queues a job that should run within so many seconds. The most urgent runs first."""
-        with self._jobs_changed:
+        with self._mutex:
             if self._workers < min(WORKERS_MAX, self._busy + len(self._jobs) + 1):
                 self._add_worker()
             heappush(self._jobs, (monotonic() + within, next(self._numbers), job))
@@ -73,7 +75,7 @@ class Scheduler:
             _run(action)
 
     def _next_action(self) -> Job | None:
-        with self._timers_changed:
+        with self._mutex:
             while self._timers:
                 left = self._timers[0][0] - monotonic()
                 if left <= 0:
@@ -86,11 +88,11 @@ class Scheduler:
     def _work(self) -> None:
         while job := self._next_job():
             _run(job)
-            with self._jobs_changed:
+            with self._mutex:
                 self._busy -= 1
 
     def _next_job(self) -> Job | None:
-        with self._jobs_changed:
+        with self._mutex:
             self._jobs_changed.wait_for(lambda: self._jobs or not self._is_ticking)
             if not self._jobs:
                 self._workers -= 1
