@@ -131,9 +131,7 @@ it.concurrent.each([
     [2, tokenFile, 'from-file'],
   ] as const) {
     const output = await run(folder, command, { ...env, CIRCLET_TOKEN_FILE });
-    expect(output.replace(/token \d+/, 'token N')).toBe(
-      `Bern\ntea\n${visits}\nfencing token N\nada\nset ada\n`,
-    );
+    expect(output.replace(/token \d+/, 'token N')).toBe(`Basel\n${visits}\nfencing token N\nada\nset ada\n`);
     expect(proxy.seen.at(-1)?.headers.authorization).toBe(`Bearer ${token}`);
   }
 });

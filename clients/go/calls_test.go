@@ -257,6 +257,18 @@ func TestAPatchAppliesAllOperationsOrNone(t *testing.T) {
 	expect(t, fmt.Sprint(stored), "map[head:map[title:<nil>] likes:2 tags:[a]]")
 }
 
+func TestAPatchCreatesAValueForATypeThatRequiresNoFields(t *testing.T) {
+	type Post struct {
+		Title string
+		Likes int
+	}
+	posts, tags := circlet.NewAtomic[Post](direct, t.Name()), circlet.NewAtomic[[]string](direct, t.Name())
+	must(posts.Patch(ctx, "post", []circlet.Operation{circlet.Path{"Likes"}.Increment(1)}))
+	must(tags.Patch(ctx, "tags", []circlet.Operation{circlet.Path{}.Add("new")}))
+	expect(t, must(posts.Get(ctx, "post")), Post{Likes: 1})
+	expect(t, must(tags.Get(ctx, "tags")), []string{"new"})
+}
+
 func TestTheCoordinatorContinuesTheTraceOfTheContext(t *testing.T) {
 	type traceKey struct{}
 	const id = "4bf92f3577b34da6a3ce929d0e0e4736"

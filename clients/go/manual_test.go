@@ -3,6 +3,7 @@ package circlet_test
 import (
 	"os"
 	"regexp"
+	"slices"
 	"strings"
 	"testing"
 
@@ -36,7 +37,28 @@ func TestTheTransactionsOfTheManualRenameAUser(t *testing.T) {
 
 	expect(t, user.Value, User{"countess"})
 	expect(t, oldLogin, circlet.Entry[string]{})
-	quoted := regexp.MustCompile("(?s)```go\n(tx := .*?)```").FindSubmatch(must(os.ReadFile("../../docs/reference/go.md")))[1]
+	expectQuoted(t, "tx")
+}
+
+func TestTheMergeOfTheManualKeepsConcurrentWrites(t *testing.T) {
+	client := direct
+	for _, list := range []string{`["jam"]`, `["cake"]`} {
+		must(client.Do(ctx, "PUT", "/v1/kv/hobbies/ada", nil, []byte(list)))
+	}
+
+	union := func(lists [][]string) []string {
+		return slices.Compact(slices.Sorted(slices.Values(slices.Concat(lists...))))
+	}
+	hobbies := circlet.NewBucket(client, "hobbies", union)
+	must(hobbies.Update(ctx, "ada", func(list []string) ([]string, error) { return append(list, "tea"), nil }))
+
+	expect(t, must(hobbies.Get(ctx, "ada")), []string{"cake", "jam", "tea"})
+	expectQuoted(t, "union")
+}
+
+// expectQuoted checks that this file has the block of the manual that begins by declaring this variable.
+func expectQuoted(t *testing.T, variable string) {
+	quoted := regexp.MustCompile("(?s)```go\n(" + variable + " := .*?)```").FindSubmatch(must(os.ReadFile("../../docs/reference/go.md")))[1]
 	source := strings.ReplaceAll(string(must(os.ReadFile("manual_test.go"))), "\n\t", "\n")
 	expect(t, strings.Contains(source, string(quoted)), true)
 }

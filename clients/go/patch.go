@@ -44,14 +44,31 @@ func (p Path) operation(op string, fields map[string]any) Operation {
 }
 
 // Patch applies all operations to the key's JSON value, or none, and returns the sum of the first increment.
-// It keeps the expiry. A TTL applies if this creates the key.
+// It keeps the expiry. A TTL applies if this creates the key. If T has an UnmarshalJSON that refuses an empty object,
+// the key must have a value, unless an option gives another condition.
 func (a *Atomic[T]) Patch(ctx context.Context, key string, operations []Operation, options ...Option) (counter int64, err error) {
 	entry, err := a.PatchEntry(ctx, key, operations, options...)
 	return entry.Value, err
 }
 
 // PatchEntry is like Patch, but returns the sum as the Value of an entry with the key's new version and expiry.
-func (a *Atomic[T]) PatchEntry(ctx context.Context, key string, operations []Operation, options ...Option) (entry Entry[int64], err error) {
+func (a *Atomic[T]) PatchEntry(ctx context.Context, key string, operations []Operation, options ...Option) (Entry[int64], error) {
+	if combined(putOptions, options...).kinds&conditionOption != 0 || !requiresFields[T]() {
+		return a.patch(ctx, key, operations, options)
+	}
+	entry, err := a.patch(ctx, key, operations, append([]Option{IfExists()}, options...))
+	explainMissingValue(err)
+	return entry, err
+}
+
+// explainMissingValue says where the condition came from, because the caller gave none.
+func explainMissingValue(err error) {
+	if failure := details(err); failure.Is(ErrPreconditionFailed) {
+		failure.Detail = "The key has no value. A patch creates none for a type that requires fields. Set the whole value first."
+	}
+}
+
+func (a *Atomic[T]) patch(ctx context.Context, key string, operations []Operation, options []Option) (entry Entry[int64], err error) {
 	list, err := encodeOperations(operations)
 	if err != nil {
 		return entry, err

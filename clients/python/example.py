@@ -1,18 +1,11 @@
-import time
-
 from circlet import Circlet
 
 circlet = Circlet()
 
 users = circlet.atomic("users")
 users.set("ada", {"city": "Bern"})
+users.update("ada", lambda user: user | {"city": "Basel"})
 print(users.get("ada")["city"])
-
-# A cart maps each item to [time, quantity]. The latest pair wins, so a removal survives a merge.
-carts = circlet.bucket("carts", merge=lambda carts: dict(sorted(i for cart in carts for i in cart.items())))
-carts.update("ada", lambda cart: cart | {"tea": [time.time(), 2], "jam": [time.time(), 1]}, default={})
-carts.update("ada", lambda cart: cart | {"jam": [time.time(), 0]}, default={})
-print(*(item for item, (_, quantity) in carts.get("ada").items() if quantity))
 
 print(circlet.atomic("visits").increment("home"))
 

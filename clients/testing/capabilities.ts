@@ -6,6 +6,7 @@ import {
   expectFailure,
   FORBIDDEN,
   LISTED_KEYS,
+  NO_VALUE,
   ODD_KEY,
   ONE,
   problem,
@@ -15,6 +16,7 @@ import {
   untilEvent,
   whileAway,
 } from './scenarios.ts';
+import { EXPIRY } from './expiry.ts';
 import { TRANSACTIONS } from './transactions.ts';
 
 const REFUSED = { code: 'precondition_failed', unknown: false };
@@ -84,6 +86,41 @@ export const CAPABILITIES: typeof SCENARIOS = {
     expect(await call('keys', { bucket })).toEqual(LISTED_KEYS);
     const bounds = { start: 'day 1001', end: 'day 1003', reverse: true };
     expect(await call('keys', { bucket, range: bounds })).toEqual(['day 1002', 'day 1001']);
+  },
+
+  async 'List a range of keys: values that cannot be read are reported, and do not count for the limit'({
+    call,
+    begin,
+    direct,
+    bucket,
+  }) {
+    for (const atomic of KINDS) {
+      for (const [key, text] of Object.entries({ a: '1', b: 'no JSON', c: 'no JSON', d: '1', e: '1' }))
+        await direct.raw.put(bucket, key, text, { atomic });
+      await expectFailure(call('items', { atomic }), { code: 'invalid_value' });
+      const listing = begin('readable', { atomic, range: { limit: 2 } });
+      expect(await listing.done).toEqual(['a', 'd']);
+      expect(listing.events).toEqual([
+        ['b', 'invalid_value'],
+        ['c', 'invalid_value'],
+      ]);
+    }
+    await direct.raw.put(bucket, 'd', '2');
+    await direct.atomic(bucket).set('e', { name: 'Ada' });
+    for (const [given, code] of [
+      [{}, 'conflict'],
+      [{ atomic: true, schema: true }, 'invalid_value'],
+    ] as const) {
+      const listing = begin('readable', { ...given, range: { start: 'd' } });
+      expect([await listing.done, listing.events]).toEqual([['e'], [['d', code]]]);
+    }
+  },
+
+  async 'List a range of keys: a page that fails is not skipped like a value'({ begin, proxy }) {
+    proxy.next(undefined, FORBIDDEN);
+    const listing = begin('readable', { bucket: 'listed' });
+    await expectFailure(listing.done, { code: 'forbidden' });
+    expect(listing.events).toEqual([]);
   },
 
   async 'Hold a lock: a lock is acquired and released twice although responses are lost'({
@@ -238,6 +275,21 @@ export const CAPABILITIES: typeof SCENARIOS = {
     expect(await call('get', ATOMIC)).toEqual({ field: 1 });
   },
 
+  async 'Increment and patch: with a schema, a patch creates a key only if its condition says so'({
+    call,
+    direct,
+    bucket,
+  }) {
+    const given = { ...ONE, schema: true };
+    await expectFailure(call('patch', given), NO_VALUE);
+    expect(await call('has', ATOMIC)).toBe(false);
+    await direct.atomic(bucket).set('k', { name: 'Ada' });
+    await call('patch', given);
+    expect(await call('get', ATOMIC)).toEqual({ name: 'Ada', field: 1 });
+    await call('patch', { ...given, key: 'new', if: 'absent' });
+    expect(await call('increment', { ...given, key: 'count' })).toBe(1);
+  },
+
   async 'Take a value: neither a rival nor a lost response loses it'({ call, proxy, direct, bucket }) {
     await call('set', ONE);
     proxy.failNext('DELETE', (forward) => direct.atomic(bucket).set('k', 2).then(forward), loseResponse);
@@ -256,13 +308,6 @@ export const CAPABILITIES: typeof SCENARIOS = {
       ]);
       await call('set', { atomic, value: 1 });
       expect(await call('entry', { atomic })).toMatchObject({ expiresAt: 0 });
-    }
-  },
-
-  async 'Keep the expiry: the lifetime applies only to a key without one'({ call }) {
-    for (const atomic of KINDS) {
-      for (const ttl of [1000, 5000]) await call('set', { atomic, value: 1, keepTtl: true, ttl });
-      expect(await call('ttl', { atomic })).toBeCloseTo(1000, -3);
     }
   },
 
@@ -395,5 +440,6 @@ export const CAPABILITIES: typeof SCENARIOS = {
     expect(proxy.sent('PUT').map(({ query }) => String(query))).toEqual(['w=all']);
   },
 
+  ...EXPIRY,
   ...TRANSACTIONS,
 };

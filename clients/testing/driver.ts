@@ -10,6 +10,8 @@ export interface Command {
    * `turn` releases a lock as soon as it has it, and returns its token. `keep` is an update that returns "unchanged".
    * `follow` is a watch that emits entries and cursors. `transfer` moves an amount from the key `a` to `b` with `transact`,
    * and returns both balances, or fails with `too_poor`. `transact` adds the steps of `commit` in a function of `transact`.
+   * `readable` lists the keys whose values it can read, and emits the key and the code of each other one.
+   * `nextId` is an update that adds 1 to the integer `id`, and returns the digits that a get then finds.
    */
   readonly op:
     | 'get'
@@ -24,6 +26,8 @@ export interface Command {
     | 'remove'
     | 'keys'
     | 'items'
+    | 'readable'
+    | 'nextId'
     | 'watch'
     | 'lock'
     | 'unlock'
@@ -59,6 +63,8 @@ export interface Command {
   readonly key: string;
   readonly atomic?: boolean;
   readonly merge?: boolean;
+  /** The handle reads only objects with a `name`. It is for `patch` and `increment`, also as steps, and for `readable`. */
+  readonly schema?: boolean;
   /** Makes JavaScript's `set` a put with `replace`, as the others' always is. */
   readonly replace?: boolean;
   readonly value?: unknown;
@@ -92,7 +98,7 @@ export interface Command {
  * A step of `commit`. `checkLock` checks the token in `if`, or else the client's lock. Outside `transact`, `get`
  * reads an entry and checks it. `patch` sets the field `field`, and increments the field `n`.
  */
-export interface Step extends Pick<Command, 'key' | 'value' | 'if' | 'ttl' | 'keepTtl' | 'max'> {
+export interface Step extends Pick<Command, 'key' | 'value' | 'if' | 'ttl' | 'keepTtl' | 'max' | 'schema'> {
   readonly op: 'check' | 'checkLock' | 'create' | 'set' | 'delete' | 'increment' | 'patch' | 'get';
   readonly bucket?: string;
   /** Takes the value from the last `get`: all of it, all of it as the field `inner`, or its field `id` as `ref`. */

@@ -13,6 +13,8 @@ import {
 import { all, union } from '../../client/testing/helpers.ts';
 import type { Command, Driver, Reply } from './driver.ts';
 
+type WithId = Record<'id', number | bigint>;
+
 const clients = new Map<string, Circlet>();
 const locks = new Map<string, Lock>();
 const unlocks = new Map<string, () => void>();
@@ -24,6 +26,14 @@ export const javascriptDriver: Driver = (command, reply) => {
       reply({ error: { code, unknown: outcome === 'unknown', message, key, holder: holderOf(holder) } }),
   );
 };
+
+const NAMED = {
+  '~standard': {
+    version: 1,
+    validate: (value: unknown) =>
+      'name' in Object(value) ? { value: value as never } : { issues: [{ message: 'It has no name.' }] },
+  },
+} as const;
 
 const holderOf = (holder: LockHolder | undefined): string[] =>
   holder ? [String(holder.token), holder.value] : [];
@@ -53,7 +63,9 @@ async function addSteps(
 ): Promise<void> {
   let read: { id?: unknown } | undefined;
   for (const { op, key, copy, ...step } of command.steps ?? []) {
-    const keys = client.atomic(step.bucket ?? command.bucket);
+    const keys = client.atomic<unknown>(step.bucket ?? command.bucket, {
+      schema: step.schema ? NAMED : undefined,
+    });
     const ttl = { ttlSeconds: step.ttl, keepTtl: step.keepTtl };
     const value = copy ? { whole: read, nested: { inner: read }, id: { ref: read?.id } }[copy] : step.value;
     if (op === 'get' && 'get' in tx) read = (await tx.get(keys, key)) as typeof read;
@@ -115,7 +127,8 @@ async function perform(command: Command, reply: (reply: Reply) => void): Promise
   const value = command.value as number[];
   const client = clients.get(command.client) ?? connect({ url: command.urls, token: command.token });
   clients.set(command.client, client);
-  const options = { ttlSeconds, deadlineMs: command.deadline && command.deadline * 1000 };
+  const schema = command.schema ? NAMED : undefined;
+  const options = { ttlSeconds, schema, deadlineMs: command.deadline && command.deadline * 1000 };
   const atomic = client.atomic<number[]>(bucket, options);
   const keys = command.atomic
     ? atomic
@@ -142,15 +155,30 @@ async function perform(command: Command, reply: (reply: Reply) => void): Promise
     touch: () => keys.touch(key, condition),
     ttl: async () => (await keys.getEntry(key))?.ttlSeconds,
     add: () => keys.update(key, (old: number[] = []) => union([old, value])),
-    rewrite: async () => void (await keys.update(key, (old: number[] = []) => old, { keepTtl: true })),
+    rewrite: async () => void (await keys.update(key, (old: number[] = []) => old)),
     increment: () => atomic.increment(key, Number(command.value), { max: command.max, idempotencyKey }),
-    swap: async () => (await atomic.compareAndSet(key, await atomic.getEntry(key), value)) !== undefined,
+    swap: async () => {
+      const expected = command.if ? versionOf(command.if) : await atomic.getEntry(key);
+      return (await atomic.compareAndSet(key, expected, value)) !== undefined;
+    },
     remove: async () => {
       const entry = command.if ? versionOf(command.if) : await atomic.getEntry(key);
       return entry && (await atomic.compareAndDelete(key, entry));
     },
     keys: () => all(keys.keys(range)),
-    items: () => all(keys.entries(range)),
+    items: async () => (await all(keys.entries(range))).map(([name, each]) => [name, each]),
+    readable: async () => {
+      const listed = keys.entries({
+        ...range,
+        onError: (error) => reply({ event: [error.key, error.code] }),
+      });
+      return (await all(listed)).map((entry) => entry.key);
+    },
+    nextId: async () => {
+      const records = command.atomic ? client.atomic<WithId>(bucket) : client.bucket<WithId>(bucket);
+      await records.update(key, (old: WithId | undefined) => ({ id: BigInt(String(old?.id)) + 1n }));
+      return String((await records.get(key))?.id);
+    },
     watch: async () => {
       for await (const change of keys.watch({ ...range, onStatus: ({ current }) => reply({ current }) }))
         reply({ event: [change.type, change.key, change.value ?? null] });

@@ -47,6 +47,12 @@ export const problem = (status: number, code: string, fields: object): Fault =>
     { 'content-type': 'application/problem+json', 'circlet-trace-id': '1' },
   );
 export const FORBIDDEN = problem(403, 'forbidden', { outcome: 'none' });
+/** The refusal of a patch through a handle with a schema. */
+export const NO_VALUE = {
+  code: 'precondition_failed',
+  unknown: false,
+  message: expect.stringMatching(/schema|codec|requires fields/),
+};
 /** A get to which only `got` owners replied. */
 const unanswered = (got: number, fields?: object): Fault =>
   problem(504, 'timeout', { need: 2, got, ...fields });
@@ -202,6 +208,16 @@ export const SCENARIOS: Record<string, (stage: Stage) => Promise<void>> = {
     await expectFailure(call('keys', inVain), { code: 'incomplete_listing' });
   },
 
+  async 'without a read quorum, an update with a merge keeps the expiry'({ call, proxy, brokenUrl }) {
+    proxy.target = brokenUrl;
+    const updateTwice = async (key: string) => {
+      await call('add', { key, merge: true, value: [1], ttl: 1000 });
+      expect(await call('add', { key, merge: true, value: [2] })).toEqual([1, 2]);
+      expect(await call('ttl', { key, merge: true })).toBeCloseTo(1000, -3);
+    };
+    await Promise.all(range(20).map((i) => updateTwice(`k${i}`)));
+  },
+
   async 'a counter, a watch and a wait for a lock are right after random faults'({
     call,
     begin,
@@ -343,6 +359,24 @@ export const SCENARIOS: Record<string, (stage: Stage) => Promise<void>> = {
       expect(siblings).toMatchObject([{ ...kept, ttlSeconds: expect.closeTo(1000, -2) }]);
       expect(new TextDecoder().decode(siblings[0]?.value)).toBe(text);
     }
+  },
+
+  async 'a long integer is read and written with all its digits'({ call, direct, bucket }) {
+    for (const atomic of [false, true])
+      for (const id of [
+        2n ** 53n,
+        2n ** 53n + 1n,
+        1234567890123456789n,
+        -(2n ** 63n),
+        2n ** 64n,
+        10n ** 30n + 1n,
+      ]) {
+        const key = String(id);
+        await direct.raw.put(bucket, key, `{"id":${id}}`, { atomic });
+        expect(await call('nextId', { atomic, key })).toBe(String(id + 1n));
+        const { siblings } = await direct.raw.get(bucket, key, { atomic });
+        expect(new TextDecoder().decode(siblings[0]?.value)).toBe(`{"id":${id + 1n}}`);
+      }
   },
 
   async 'a read that omits siblings fails, and an update works through them'({

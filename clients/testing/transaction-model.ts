@@ -17,6 +17,8 @@ export type Items = Record<string, Item | undefined>;
 export const textOf = (value: unknown): string => JSON.stringify(value).replaceAll(/"#(.*?)"/g, '$1');
 export const valueOf = (text: string): Value => JSON.parse(text.replaceAll(/\d{16,}|\d+\.\d+/g, '"#$&"'));
 
+const PATCH_FAULTS = new Set(['wrong_type', 'out_of_range']);
+
 const isPatch = ({ op }: Step): boolean => op === 'patch' || op === 'increment';
 const isWrite = ({ op }: Step): boolean => op !== 'get' && op !== 'check';
 
@@ -24,29 +26,38 @@ const isWrite = ({ op }: Step): boolean => op !== 'get' && op !== 'check';
 export class Model {
   readonly before: Items;
   readonly items: Items;
-  readonly steps: Step[] = [];
+  readonly steps: readonly Step[];
   /** The result of the last get. */
   read: Value | undefined;
-  readonly #refusals = new Set<string>();
+  readonly #done: Step[] = [];
+  readonly #refusals: string[] = [];
+  /** The key of a create had a value. */
+  #isRepeat = false;
   readonly #bucketTtl: number;
 
-  constructor(before: Items, bucketTtl: number) {
+  constructor(before: Items, bucketTtl: number, steps: readonly Step[] = []) {
     this.before = before;
     this.items = { ...before };
     this.#bucketTtl = bucketTtl;
+    this.steps = steps;
+    for (const step of steps) this.#run(step);
   }
 
   /** The codes with which the transaction may fail. If there is one, it must fail. */
   get refusals(): string[] {
     const isInvalid = Object.keys(this.before).some((key) => this.#fitsNoOperation(key));
-    return [...this.#refusals, ...(isInvalid ? ['invalid_parameter'] : [])];
+    const codes = this.#refusals.map((code) =>
+      this.#isRepeat && PATCH_FAULTS.has(code) ? 'precondition_failed' : code,
+    );
+    return [...codes, ...(isInvalid ? ['invalid_parameter'] : [])];
   }
 
+  /** The key's steps that have run. */
   stepsOf(key: string): Step[] {
-    return this.steps.filter((step) => step.key === key);
+    return this.#done.filter((step) => step.key === key);
   }
 
-  run(step: Step): void {
+  #run(step: Step): void {
     const { op, key } = step;
     const old = this.items[key];
     const read = this.read as Record<string, unknown>;
@@ -55,7 +66,7 @@ export class Model {
     ) as Value;
     const ttl = this.#ttlAfter(old?.ttl, step);
     const hasLabels = old?.hasLabels ?? false;
-    const require = (holds: boolean, code: string) => holds || this.#refusals.add(code);
+    const require = (holds: boolean, code: string) => holds || this.#refusals.push(code);
     if (op === 'get') {
       require(!this.stepsOf(key).some(isPatch), 'invalid_parameter');
       this.read = old?.value;
@@ -69,10 +80,12 @@ export class Model {
       this.items[key] = { value: sum, ttl, hasLabels };
     } else if (op === 'patch') {
       const fields = (old?.value ?? {}) as { n?: number };
+      require(!step.schema || this.before[key] !== undefined, 'precondition_failed');
       require(typeof fields === 'object', 'wrong_type');
       this.items[key] = { value: { ...fields, field: value, n: (fields.n ?? 0) + 1 }, ttl, hasLabels };
     } else {
       require(op === 'set' || old === undefined, 'precondition_failed');
+      this.#isRepeat ||= op === 'create' && old !== undefined;
       // A set after a get is an update.
       this.items[key] = {
         value,
@@ -80,13 +93,20 @@ export class Model {
         hasLabels: hasLabels && this.stepsOf(key).some((each) => each.op === 'get'),
       };
     }
-    this.steps.push(step);
+    this.#done.push(step);
   }
 
   /** `old` is undefined for a key without a value. */
   #ttlAfter(old: number | undefined, step: Step): number {
-    if (old === undefined || !(step.keepTtl || isPatch(step))) return step.ttl ?? this.#bucketTtl;
+    const keeps = step.keepTtl || isPatch(step) || (step.ttl === undefined && this.#isRead(step.key));
+    if (old === undefined || !keeps) return step.ttl ?? this.#bucketTtl;
     return old || (step.keepTtl && step.ttl) || 0;
+  }
+
+  /** A get counts for the steps after it, and a check that the key is absent for all. */
+  #isRead(key: string): boolean {
+    const isAbsent = this.steps.some((step) => step.key === key && step.if === 'absent');
+    return isAbsent || this.stepsOf(key).some(({ op }) => op === 'get');
   }
 
   /** An operation is a patch or is none. */
@@ -111,6 +131,8 @@ export function drawCase(random: Prng, bucketTtl: number, isTransact: boolean, m
     const item = { value: pick<Value>(at, record, record), ttl: pick(0, 5000), hasLabels: true };
     before[key] = pick(item, item, undefined);
   }
+  // A failing create or patch that is its key's first step is refused by the cluster, which must choose among them.
+  const failsOften = mayFail && random.next() < 0.4;
   let model = new Model(before, bucketTtl);
   for (let count = 0; count < STEPS; count++) {
     const key = pick(...keys);
@@ -121,20 +143,22 @@ export function drawCase(random: Prng, bucketTtl: number, isTransact: boolean, m
       op,
       key,
       ...(op === 'check' && { if: pick('exists', 'absent') }),
-      ...(op === 'increment' && { max: pick(undefined, 20) }),
+      ...(op === 'increment' && { max: pick(undefined, 20, 5) }),
+      ...(op === 'patch' && { schema: pick(undefined, true) }),
       ...(!['get', 'check', 'delete'].includes(op) && {
         value: op === 'increment' ? count % 9 : { n: count, unrelated: LOOKALIKE },
         copy,
         ttl: pick(undefined, undefined, 0, 1000, 3000),
-        keepTtl: pick(true, true, undefined),
+        keepTtl: pick(true, undefined),
       }),
     } as Step;
     // An entry shows what is stored, and not the steps so far.
     if (op === 'get' && !isTransact && model.stepsOf(key).some(isWrite)) continue;
-    const next = new Model(before, bucketTtl);
-    for (const each of [...model.steps, step]) next.run(each);
-    if (next.refusals.length === 0) model = next;
-    else if (mayFail && random.next() < 0.2) return next;
+    const next = new Model(before, bucketTtl, [...model.steps, step]);
+    if (next.refusals.length === model.refusals.length) model = next;
+    else if (failsOften) {
+      if (op !== 'check' && model.stepsOf(key).length === 0 && !step.schema) model = next;
+    } else if (mayFail && random.next() < 0.2) return next;
   }
   return model;
 }

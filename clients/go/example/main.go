@@ -4,35 +4,12 @@ import (
 	"context"
 	"fmt"
 	"log"
-	"time"
 
 	"circlet"
 )
 
 type User struct {
 	City string `json:"city"`
-}
-
-// A cart keeps the latest line of each item, so a removal survives a merge.
-type Cart map[string]Line
-type Line struct{ Time, Quantity int64 }
-
-func merge(carts []Cart) Cart {
-	merged := Cart{}
-	for _, cart := range carts {
-		for item, line := range cart {
-			if line.Time >= merged[item].Time {
-				merged[item] = line
-			}
-		}
-	}
-	return merged
-}
-
-func put(item string, quantity int64) func(Cart) (Cart, error) {
-	return func(cart Cart) (Cart, error) {
-		return merge([]Cart{cart, {item: {time.Now().UnixMicro(), quantity}}}), nil
-	}
 }
 
 func main() {
@@ -42,16 +19,11 @@ func main() {
 
 	users := circlet.NewAtomic[User](client, "users")
 	check(users.Set(ctx, "ada", User{City: "Bern"}))
+	must(users.Update(ctx, "ada", func(user User) (User, error) {
+		user.City = "Basel"
+		return user, nil
+	}))
 	fmt.Println(must(users.Get(ctx, "ada")).City)
-
-	carts := circlet.NewBucket(client, "baskets", merge)
-	must(carts.Update(ctx, "ada", put("tea", 2)))
-	must(carts.Update(ctx, "ada", put("jam", 1)))
-	for item, line := range must(carts.Update(ctx, "ada", put("jam", 0))) {
-		if line.Quantity > 0 {
-			fmt.Println(item)
-		}
-	}
 
 	fmt.Println(must(circlet.NewAtomic[int64](client, "visits").Increment(ctx, "home", 1)))
 

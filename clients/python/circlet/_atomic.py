@@ -6,7 +6,7 @@ from typing import cast
 
 import httpx
 
-from ._conditions import ABSENT, Condition
+from ._conditions import ABSENT, EXISTS, Condition, Presence
 from ._errors import CircletError, Holder
 from ._holder import holder_of, watch_holder
 from ._http import Request, backoff
@@ -24,7 +24,7 @@ from ._keys import (
 )
 from ._lease import Lock, lock_path
 from ._lock import Mutex
-from ._patch import Operation, Patched, increment_of
+from ._patch import Operation, Patched, explain_missing_value, increment_of
 from ._values import META, Entry, V, labels_of, revision_of, ttl_of
 
 
@@ -61,7 +61,12 @@ class AsyncAtomic(_Keys[V]):
         idempotency_key: str | None = None,
         deadline: float | None = None,
     ) -> Entry[V] | None:
-        """Writes only if the key is as expected, where None means no value. Returns the new entry."""
+        """Writes only if the key is as expected, where None means no value. Returns the new entry.
+
+        If it expects a version, the value keeps its expiry unless `ttl` is given.
+        """
+        if ttl is None and not isinstance(expected, Presence | None):
+            ttl = "keep"
         old = expected if isinstance(expected, Entry) else None
         if old and meta is not None:
             old = replace(old, _headers={"Content-Type": old.content_type})
@@ -155,13 +160,8 @@ class AsyncAtomic(_Keys[V]):
         deadline: float | None = None,
     ) -> int:
         """Adds to a counter and returns the sum. `ttl` applies if this creates the key."""
-        patched = await self.patch(
-            key,
-            [increment_of(by, min, max)],
-            if_match=if_match,
-            ttl=ttl,
-            idempotency_key=idempotency_key,
-            deadline=deadline,
+        patched = await self._patch(
+            key, [increment_of(by, min, max)], if_match, ttl, idempotency_key, deadline
         )
         return cast(int, patched.counter)
 
@@ -175,7 +175,27 @@ class AsyncAtomic(_Keys[V]):
         idempotency_key: str | None = None,
         deadline: float | None = None,
     ) -> Patched:
-        """Applies all operations to the stored JSON, or none. `ttl` applies if this creates the key."""
+        """Applies all operations to the stored JSON, or none. `ttl` applies if this creates the key.
+
+        With a codec, the key must have a value unless `if_match` says otherwise.
+        """
+        if if_match is not None or not self._values.codec:
+            return await self._patch(key, operations, if_match, ttl, idempotency_key, deadline)
+        try:
+            return await self._patch(key, operations, EXISTS, ttl, idempotency_key, deadline)
+        except CircletError as error:
+            explain_missing_value(error)
+            raise
+
+    async def _patch(
+        self,
+        key: str,
+        operations: Iterable[Operation],
+        if_match: Condition | None,
+        ttl: Ttl,
+        idempotency_key: str | None,
+        deadline: float | None,
+    ) -> Patched:
         request = operations_request("PATCH", self._path(key), ({"path": [], **each} for each in operations))
         request.headers |= headers_of(ttl)
         self._only_if(if_match, request)

@@ -31,10 +31,12 @@ class AsyncBucket(_Keys[V]):
                 if not (entry and state["siblingsOmitted"]):
                     break
                 # Storing the merge of these siblings makes room for the rest.
-                await self._write(self._put(key, entry.value, headers_of("keep", context), entry), end)
+                await self._write(self._put(key, entry.value, headers_of(_kept(entry), context), entry), end)
             value: V | Unchanged = changed(change, entry, default)
             if value is UNCHANGED:
                 return entry.value if entry else cast(V, default)
+            if entry and ttl is None:
+                ttl = _kept(entry)
             await self._write(self._put(key, value, headers_of(ttl, context), entry), end)
             return value
 
@@ -72,3 +74,11 @@ class AsyncBucket(_Keys[V]):
                 if not error.problem.get("got"):
                     break
         return {"status": 404}
+
+
+def _kept(entry: Entry) -> Ttl:
+    """Returns the TTL that keeps the entry's expiry.
+
+    "keep" costs the coordinator a read, and alone would make a value permanent that expires meanwhile.
+    """
+    return 0 if entry.ttl is None else ("keep", entry.ttl)

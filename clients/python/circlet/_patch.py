@@ -4,6 +4,7 @@ from dataclasses import KW_ONLY, dataclass
 from datetime import datetime
 from typing import Any, Literal, NotRequired, TypedDict, cast
 
+from ._errors import CircletError
 from ._extras import Extra, WithExtras, extra
 from ._values import Revision, expiry_of
 
@@ -39,6 +40,16 @@ Operation = _Increment | _AddOrRemove | _Set | _Unset
 def increment_of(by: int, min: int | None, max: int | None) -> Operation:
     bounds = {name: bound for name, bound in (("min", min), ("max", max)) if bound is not None}
     return cast(Operation, {"op": "increment", "by": by, **bounds})
+
+
+def explain_missing_value(error: CircletError) -> None:
+    """The caller gave no condition, so the refusal must say where that came from."""
+    if error.code == "precondition_failed":
+        detail = (
+            "The key has no value. With a codec, a patch creates none, because the codec might not "
+            "decode a part of a value. Set the whole value first."
+        )
+        error.args = (error.code, detail)
 
 
 @dataclass(frozen=True)

@@ -19,6 +19,7 @@ from circlet import (
     Attempt,
     Circlet,
     CircletError,
+    Codec,
     Holder,
     Lock,
     Revision,
@@ -38,6 +39,10 @@ def reply(command: dict[str, Any], **fields: object) -> None:
 
 def union(lists: list[list[int]]) -> list[int]:
     return sorted({item for each in lists for item in each})
+
+
+def codec_of(command: dict[str, Any]) -> Codec[Any] | None:
+    return Codec(dict, lambda fields: {"name": fields["name"]}) if command.get("schema") else None
 
 
 async def result(call: Any) -> Any:
@@ -87,7 +92,7 @@ async def add_steps(client: Any, tx: Any, command: dict[str, Any]) -> None:
     read: Any = None
     for step in command["steps"]:
         keys, key, options = (
-            client.atomic(step.get("bucket", command["bucket"])),
+            client.atomic(step.get("bucket", command["bucket"]), codec=codec_of(step)),
             step["key"],
             options_of(step),
         )
@@ -146,9 +151,9 @@ async def perform(client: Any, command: dict[str, Any]) -> Any:
     name, key, value = command["bucket"], command["key"], command.get("value")
     merge = union if command.get("merge") else None
     keys = (
-        client.atomic(name)
+        client.atomic(name, codec=codec_of(command))
         if command.get("atomic")
-        else client.bucket(name, merge=merge, **command.get("quorum", {}))
+        else client.bucket(name, merge=merge, codec=codec_of(command), **command.get("quorum", {}))
     )
     options = options_of(command)
     match command["op"]:
@@ -161,13 +166,23 @@ async def perform(client: Any, command: dict[str, Any]) -> Any:
         case "add":
             return keys.update(key, lambda old: union([old, command["value"]]), [], **options)
         case "rewrite":
-            await result(keys.update(key, lambda old: old, ttl="keep"))
+            await result(keys.update(key, lambda old: old))
+        case "nextId":
+            await result(keys.update(key, lambda old: {"id": old["id"] + 1}))
+            return str((await result(keys.get(key)))["id"])
         case "swap":
-            return keys.compare_and_set(key, await result(keys.get_entry(key)), value, **options)
+            expected = options.pop("if_match", None) or await result(keys.get_entry(key))
+            return keys.compare_and_set(key, expected, value, **options)
         case "remove":
             return keys.compare_and_delete(key, options.get("if_match") or await result(keys.get_entry(key)))
         case "keys" | "items" as call:
             return [item async for item in each(getattr(keys, call)(**command.get("range", {}), **options))]
+        case "readable":
+            items = keys.items(
+                **command.get("range", {}),
+                on_error=lambda error: reply(command, event=[error.key, error.code]),
+            )
+            return [key async for key, _ in each(items)]
         case "watch":
             changes = keys.watch(
                 **command.get("range", {}), on_status=lambda now: reply(command, current=now)

@@ -78,7 +78,10 @@ class Calls(WithBucket):
         self.assertAlmostEqual(first.ttl or 0, 600, delta=60)
         second = self.keys.put_if("k", first, 2)
         assert second
-        self.assertEqual(second, self.keys.get_entry("k"))
+        stored = self.keys.get_entry("k")
+        assert stored
+        self.assertAlmostEqual(stored.ttl or 0, 600, delta=60)
+        self.assertEqual(second, dataclasses.replace(stored, ttl=first.ttl))
         for stale in (None, first, first.etag):
             self.assertIsNone(self.keys.put_if("k", stale, 3))
         self.assertTrue(self.keys.put_if("k", second.etag, 4))

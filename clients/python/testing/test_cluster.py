@@ -4,11 +4,12 @@ import os
 import re
 import subprocess
 import sys
+import time
 import unittest
 from pathlib import Path
 from tempfile import TemporaryDirectory
 from typing import Any
-from unittest.mock import patch
+from unittest.mock import ANY, patch
 
 from circlet import Circlet, UnavailableError
 from circlet.testing import start_cluster
@@ -38,6 +39,13 @@ class Clusters(unittest.TestCase):
             names: dict[str, Any] = {"circlet": client}
             exec(next(each for each in BLOCKS if ".transact(" in each), names)
         self.assertEqual((names["user"].value, names["old_login"]), ({"login": "countess"}, None))
+
+    def test_the_cart_of_the_manual_keeps_a_concurrent_removal(self) -> None:
+        with start_cluster() as cluster, Circlet(cluster.url) as client:
+            for cart in (b'{"jam":[2,0]}', b'{"jam":[1,1]}'):
+                client.request("PUT", "/v1/kv/carts/ada", body=cart)
+            exec(next(each for each in BLOCKS if "merge=" in each), {"circlet": client, "time": time})
+            self.assertEqual(client.bucket("carts").get("ada"), {"jam": [2, 0], "tea": [ANY, 2]})
 
     def test_replicas_stop_and_start_until_the_cluster_is_stopped(self) -> None:
         with start_cluster() as cluster, Circlet(cluster.url) as client:

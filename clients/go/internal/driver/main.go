@@ -10,6 +10,7 @@ import (
 	"iter"
 	"log"
 	"math"
+	"math/big"
 	"os"
 	"slices"
 	"strconv"
@@ -23,7 +24,7 @@ type command struct {
 	ID                                                    int
 	Client, Token, CA, Op, Bucket, Key, Copy              string
 	URLs                                                  []string
-	Atomic, Merge                                         bool
+	Atomic, Merge, Schema                                 bool
 	Value                                                 any
 	Deadline                                              float64
 	TTL                                                   *int64
@@ -68,6 +69,38 @@ type handle interface {
 	Keys(context.Context, circlet.Range) iter.Seq2[string, error]
 	Entries(context.Context, circlet.Range) iter.Seq2[circlet.Entry[any], error]
 	Watch(context.Context, circlet.Watch) iter.Seq2[circlet.Change[any], error]
+}
+
+// named reads only objects with a name.
+type named struct{}
+
+func (*named) UnmarshalJSON(text []byte) error {
+	var fields struct{ Name *string }
+	if err := json.Unmarshal(text, &fields); err != nil || fields.Name != nil {
+		return err
+	}
+	return errors.New("it has no name")
+}
+
+func readable[T any](c command, entries iter.Seq2[circlet.Entry[T], error]) ([]string, error) {
+	keys := []string{}
+	for entry, err := range entries {
+		var failure *circlet.Error
+		switch {
+		case err == nil:
+			keys = append(keys, entry.Key)
+		case entry.Key != "" && errors.As(err, &failure):
+			c.reply("event", []string{entry.Key, failure.Code})
+		default:
+			return nil, err
+		}
+	}
+	return keys, nil
+}
+
+func nextID(old any) (any, error) {
+	id, _ := new(big.Int).SetString(old.(map[string]any)["id"].(json.Number).String(), 10)
+	return map[string]any{"id": id.Add(id, big.NewInt(1))}, nil
 }
 
 func check(err error) {
@@ -149,24 +182,29 @@ func (s *session) addSteps(ctx context.Context, tx *circlet.Transaction, c comma
 	var read circlet.Entry[any]
 	for _, step := range c.Steps {
 		bucket := circlet.NewAtomic[any](s.client, cmp.Or(step.Bucket, c.Bucket))
-		keys := bucket.In(tx)
+		keys, checked := bucket.In(tx), circlet.NewAtomic[named](s.client, c.Bucket).In(tx)
 		if object, _ := read.Value.(map[string]any); step.Copy != "" {
 			step.Value = map[string]any{"whole": object, "nested": map[string]any{"inner": object}, "id": map[string]any{"ref": object["id"]}}[step.Copy]
 		}
+		patch := []circlet.Operation{circlet.Path{"field"}.Set(step.Value), circlet.Path{"n"}.Increment(1)}
 		switch number, _ := strconv.ParseUint(step.If, 10, 64); {
 		case step.Op == "get" && c.Op == "transact":
 			read.Value, err = keys.Get(ctx, step.Key)
 		case step.Op == "get":
 			read, err = bucket.GetEntry(ctx, step.Key)
 			keys.Check(step.Key, read)
+		case step.Op == "patch" && step.Schema:
+			checked.Patch(step.Key, patch, step.options()...)
 		case step.Op == "patch":
-			keys.Patch(step.Key, []circlet.Operation{circlet.Path{"field"}.Set(step.Value), circlet.Path{"n"}.Increment(1)}, step.options()...)
+			keys.Patch(step.Key, patch, step.options()...)
 		case step.Op == "set":
 			keys.Set(step.Key, step.Value, step.options()...)
 		case step.Op == "create":
 			keys.Create(step.Key, step.Value, step.options()...)
 		case step.Op == "delete":
 			keys.Delete(step.Key)
+		case step.Op == "increment" && step.Schema:
+			checked.Increment(step.Key, int64(step.Value.(float64)))
 		case step.Op == "increment":
 			keys.IncrementWithin(step.Key, int64(step.Value.(float64)), math.MinInt64, cmp.Or(step.Max, math.MaxInt64), step.options()...)
 		case step.Op == "checkLock" && number > 0:
@@ -262,17 +300,36 @@ func (s *session) perform(c command) (any, error) {
 		entry, err := keys.GetEntry(ctx, c.Key)
 		return entry.TTL.Seconds(), err
 	case "add":
-		return keys.Update(ctx, c.Key, func(old any) (any, error) { return union([]any{old, c.Value}), nil })
+		return keys.Update(ctx, c.Key, func(old any) (any, error) { return union([]any{old, c.Value}), nil }, options...)
 	case "rewrite":
-		_, err := keys.Update(ctx, c.Key, func(old any) (any, error) { return old, nil }, circlet.KeepTTL())
+		_, err := keys.Update(ctx, c.Key, func(old any) (any, error) { return old, nil })
 		return nil, err
+	case "nextId":
+		if _, err := keys.Update(ctx, c.Key, nextID); err != nil {
+			return nil, err
+		}
+		stored, err := keys.Get(ctx, c.Key)
+		fields, _ := stored.(map[string]any)
+		return fmt.Sprint(fields["id"]), err
+	case "readable":
+		if c.Schema {
+			return readable(c, circlet.NewAtomic[named](s.client, c.Bucket).Entries(ctx, c.Range.Range))
+		}
+		return readable(c, keys.Entries(ctx, c.Range.Range))
 	case "increment":
+		if c.Schema {
+			return circlet.NewAtomic[named](s.client, c.Bucket).Increment(ctx, c.Key, int64(c.Value.(float64)))
+		}
 		if c.Max > 0 {
 			return atomic.IncrementWithin(ctx, c.Key, int64(c.Value.(float64)), math.MinInt64, c.Max)
 		}
 		return atomic.Increment(ctx, c.Key, int64(c.Value.(float64)), options...)
 	case "swap", "remove":
-		if c.If != "" {
+		if revision, err := strconv.ParseUint(c.If, 10, 64); c.Op == "swap" && err == nil {
+			return atomic.CompareAndSet(ctx, c.Key, circlet.Entry[any]{Revision: revision}, c.Value)
+		} else if c.Op == "swap" && c.If != "" {
+			return atomic.CompareAndSet(ctx, c.Key, circlet.Entry[any]{ETag: c.If}, c.Value)
+		} else if c.If != "" {
 			deleted, err := atomic.DeleteWith(ctx, c.Key, options...)
 			if errors.Is(err, circlet.ErrPreconditionFailed) {
 				return false, nil
@@ -286,7 +343,7 @@ func (s *session) perform(c command) (any, error) {
 		if c.Op == "remove" {
 			return atomic.CompareAndDelete(ctx, c.Key, entry)
 		}
-		return atomic.CompareAndSet(ctx, c.Key, entry, c.Value)
+		return atomic.CompareAndSet(ctx, c.Key, entry, c.Value, options...)
 	case "keys", "folders":
 		names := keys.Keys(ctx, c.Range.Range)
 		if c.Op == "folders" {
@@ -374,7 +431,11 @@ func (s *session) perform(c command) (any, error) {
 		entry, err := atomic.Put(ctx, c.Key, c.Value)
 		return entryOf(entry), err
 	case "patch":
-		entry, err := atomic.PatchEntry(ctx, c.Key, []circlet.Operation{circlet.Path{"field"}.Set(c.Value)}, options...)
+		patch := atomic.PatchEntry
+		if c.Schema {
+			patch = circlet.NewAtomic[named](s.client, c.Bucket).PatchEntry
+		}
+		entry, err := patch(ctx, c.Key, []circlet.Operation{circlet.Path{"field"}.Set(c.Value)}, options...)
 		return entryOf(entry), err
 	case "request":
 		in, err := s.client.Do(ctx, c.Method, c.Path, map[string]string{"content-type": "application/json"}, []byte(text))
