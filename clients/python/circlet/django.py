@@ -92,7 +92,7 @@ class CircletCache(BaseCache):
         self._sessions: Atomic[bytes] = Atomic(SecretKeys(client._inner._http, bucket, Values("bytes", None)))
 
     def get(self, key: Any, default: Any = None, version: int | None = None) -> Any:
-        body = self._keys_for(key).get(self._key(key, version))
+        body = self._read(key, version)
         return default if body is None else _decode(body)
 
     def has_key(self, key: Any, version: int | None = None) -> bool:
@@ -136,7 +136,18 @@ class CircletCache(BaseCache):
                 raise ValueError("Key not found.")
             return _encode(_decode(body) + delta)
 
-        return _decode(self._keys.update(name, add, ttl="keep"))
+        return _decode(self._keys.update(name, add))
+
+    def incr_version(self, key: Any, delta: int = 1, version: int | None = None) -> int:
+        """Keeps the expiry. Django would give the moved value the default timeout."""
+        old = self.version if version is None else version
+        keys = self._keys_for(key)
+        entry = keys.get_entry(self._key(key, old))
+        if entry is None:
+            raise ValueError("Key not found.")
+        keys.set(self._key(key, old + delta), entry.value, ttl=entry.ttl or 0)
+        keys.delete(self._key(key, old))
+        return int(old + delta)
 
     def get_many(self, keys: Iterable[Any], version: int | None = None) -> dict[Any, Any]:
         names = {key: self._key(key, version) for key in keys}
@@ -162,10 +173,13 @@ class CircletCache(BaseCache):
         """Deletes this cache's keys, in all versions. Any of them may be a session."""
         self._sessions.delete_all(prefix=self._folder())
 
-    # Django would make `aincr` a get and a set, and send the keys of the others one after another.
+    # Django's own forms of these bypass the methods above, and send many keys one after another.
 
     async def aincr(self, key: Any, delta: Any = 1, version: int | None = None) -> Any:
         return await sync_to_async(self.incr)(key, delta, version)
+
+    async def aincr_version(self, key: Any, delta: int = 1, version: int | None = None) -> Any:
+        return await sync_to_async(self.incr_version)(key, delta, version)
 
     async def aget_many(self, keys: Iterable[Any], version: int | None = None) -> Any:
         return await sync_to_async(self.get_many)(keys, version)
@@ -177,6 +191,9 @@ class CircletCache(BaseCache):
 
     async def adelete_many(self, keys: Iterable[Any], version: int | None = None) -> None:
         await sync_to_async(self.delete_many)(keys, version)
+
+    def _read(self, key: Any, version: int | None) -> bytes | None:
+        return self._keys_for(key).get(self._key(key, version))
 
     def _replace(self, key: str, value: Any, timeout: int) -> bool:
         """Like `set`, but only if the key has a value. Returns whether it had one."""
@@ -217,11 +234,11 @@ class SessionStore(cache_sessions.SessionStore):
 
     def load(self) -> Any:
         """Django's engine takes any error for a missing session, so an outage would log users out."""
-        key = self.cache_key
+        if not isinstance(self._cache, CircletCache):
+            return super().load()
+        body = self._cache._read(self.cache_key, None)
         try:
-            data = self._cache.get(key)
-        except CircletError:
-            raise
+            data = None if body is None else _decode(body)
         except Exception:
             data = None  # As in Django, a session that can no longer be unpickled begins anew.
         if data is None:

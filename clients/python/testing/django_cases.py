@@ -105,6 +105,14 @@ def test_incr_is_exact_and_keeps_the_expiry(bucket: str, timeout: int | None, st
     assert only_ttl(bucket) == pytest.approx(timeout, abs=100)
 
 
+@pytest.mark.parametrize("timeout", [None, 5000])
+def test_a_value_keeps_its_expiry_in_another_version(bucket: str, timeout: int | None) -> None:
+    cache.set("k", "value", timeout)
+    assert (cache.incr_version("k", 2), asyncio.run(cache.adecr_version("k", version=3))) == (3, 2)
+    assert cache.get("k", version=2) == "value"
+    assert only_ttl(bucket) == pytest.approx(timeout, abs=100)
+
+
 def test_incr_of_an_integer_is_one_request() -> None:
     cache.set("k", 1)
     send = httpx.HTTPTransport.handle_request
@@ -184,6 +192,20 @@ def test_an_outage_logs_nobody_out(stall: Any) -> None:
         with pytest.raises(UnavailableError):
             SessionStore(browser.cookies["sessionid"].value).load()
     assert browser.get("/").content == b"2"
+
+
+def test_a_time_limit_logs_nobody_out_but_a_session_that_cannot_be_unpickled_begins_anew() -> None:
+    class TimeLimit(Exception):
+        pass
+
+    session = SessionStore()
+    session["user"] = "ada"
+    session.save()
+    with patch.object(httpx.HTTPTransport, "handle_request", side_effect=TimeLimit), pytest.raises(TimeLimit):
+        session.load()
+    assert session.load() == {"user": "ada"}
+    with patch("pickle.loads", side_effect=ImportError):
+        assert (session.load(), session.session_key) == ({}, None)
 
 
 def test_a_save_does_not_undo_a_logout_just_before_its_write() -> None:
