@@ -275,7 +275,7 @@ export const CAPABILITIES: typeof SCENARIOS = {
     expect(await call('get', ATOMIC)).toEqual({ field: 1 });
   },
 
-  async 'Increment and patch: with a schema, a patch creates a key only if its condition says so'({
+  async 'Increment and patch: with a schema, a patch creates no key, and an increment does'({
     call,
     direct,
     bucket,
@@ -283,10 +283,11 @@ export const CAPABILITIES: typeof SCENARIOS = {
     const given = { ...ONE, schema: true };
     await expectFailure(call('patch', given), NO_VALUE);
     expect(await call('has', ATOMIC)).toBe(false);
-    await direct.atomic(bucket).set('k', { name: 'Ada' });
+    const { etag } = await direct.atomic(bucket).set('k', { name: 'Ada' });
     await call('patch', given);
     expect(await call('get', ATOMIC)).toEqual({ name: 'Ada', field: 1 });
-    await call('patch', { ...given, key: 'new', if: 'absent' });
+    const stale = { ...REFUSED, message: expect.not.stringContaining('no value') };
+    await expectFailure(call('patch', { ...given, if: etag }), stale);
     expect(await call('increment', { ...given, key: 'count' })).toBe(1);
   },
 

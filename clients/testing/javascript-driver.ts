@@ -1,4 +1,5 @@
 import {
+  type AtomicBucket,
   type Circlet,
   CircletError,
   connect,
@@ -63,7 +64,7 @@ async function addSteps(
 ): Promise<void> {
   let read: { id?: unknown } | undefined;
   for (const { op, key, copy, ...step } of command.steps ?? []) {
-    const keys = client.atomic<unknown>(step.bucket ?? command.bucket, {
+    const keys: AtomicBucket<unknown> = client.atomic(step.bucket ?? command.bucket, {
       schema: step.schema ? NAMED : undefined,
     });
     const ttl = { ttlSeconds: step.ttl, keepTtl: step.keepTtl };
@@ -170,7 +171,7 @@ async function perform(command: Command, reply: (reply: Reply) => void): Promise
     readable: async () => {
       const listed = keys.entries({
         ...range,
-        onError: (error) => reply({ event: [error.key, error.code] }),
+        onError: (error, name) => reply({ event: [name, (error as CircletError).code] }),
       });
       return (await all(listed)).map((entry) => entry.key);
     },

@@ -102,8 +102,8 @@ export class PlainVariable {
 
   async #add(add: Call<number>): Promise<void> {
     const next = (this.#value?.at(-1) ?? -1) + 1;
+    if (this.#value === undefined) this.#ttl = this.#store.defaultTtl;
     this.#value = [...(this.#value ?? []), next];
-    this.#ttl = this.#store.defaultTtl;
     compare('the result of the update', await add(this.key, next), this.#value);
   }
 

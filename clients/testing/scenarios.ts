@@ -317,6 +317,8 @@ export const SCENARIOS: Record<string, (stage: Stage) => Promise<void>> = {
     bucket,
   }) {
     const locks = direct.atomic(bucket);
+    // A driver that is still starting could miss the whole lease.
+    await call('has');
     await locks.lock('k', { ttlSeconds: 4, renew: false });
     const lock = begin('lock', { atomic: true, ttl: 600 });
     await tokenOf(lock);
@@ -493,6 +495,17 @@ export const SCENARIOS: Record<string, (stage: Stage) => Promise<void>> = {
     proxy.failNext('GET', unanswered(0, { ownersDown: true }));
     expect(await call('add', { merge: true, value: [3] })).toEqual([3]);
     expect(await call('get', { merge: true })).toEqual([1, 2, 3]);
+  },
+
+  async 'an update with a merge keeps the expiry while only one owner answers reads'({ call, proxy }) {
+    await call('set', { value: [1], ttl: 1000 });
+    // The coordinator reads the key for a put that keeps the expiry.
+    proxy.fault = ({ method, query, headers }) => {
+      const reads = method === 'GET' || headers['circlet-ttl']?.includes('keep');
+      return reads && query.get('r') !== '1' ? unanswered(1, { ownersDown: true }) : undefined;
+    };
+    expect(await call('add', { merge: true, value: [2] })).toEqual([1, 2]);
+    expect(await call('ttl', { merge: true })).toBeCloseTo(1000, -3);
   },
 
   async 'a read with a merge asks one replica if the other owners are down, but takes only a value from it'({

@@ -17,6 +17,11 @@ export type Items = Record<string, Item | undefined>;
 export const textOf = (value: unknown): string => JSON.stringify(value).replaceAll(/"#(.*?)"/g, '$1');
 export const valueOf = (text: string): Value => JSON.parse(text.replaceAll(/\d{16,}|\d+\.\d+/g, '"#$&"'));
 
+/** Stands for a `2.0` that has left its key or its field. JavaScript then writes `2`, and the others need not. */
+export const ANY_TWO = 'any 2';
+const moved = (value: Value | undefined): unknown =>
+  value && JSON.parse(JSON.stringify(value).replaceAll('#2.0', ANY_TWO));
+
 const PATCH_FAULTS = new Set(['wrong_type', 'out_of_range']);
 
 const isPatch = ({ op }: Step): boolean => op === 'patch' || op === 'increment';
@@ -29,6 +34,7 @@ export class Model {
   readonly steps: readonly Step[];
   /** The result of the last get. */
   read: Value | undefined;
+  #readKey: string | undefined;
   readonly #done: Step[] = [];
   readonly #refusals: string[] = [];
   /** The key of a create had a value. */
@@ -60,7 +66,8 @@ export class Model {
   #run(step: Step): void {
     const { op, key } = step;
     const old = this.items[key];
-    const read = this.read as Record<string, unknown>;
+    const stays = this.#readKey === key && op !== 'patch' && step.copy === 'whole';
+    const read = (stays ? this.read : moved(this.read)) as Record<string, unknown>;
     const value = (
       step.copy ? { whole: read, nested: { inner: read }, id: { ref: read['id'] } }[step.copy] : step.value
     ) as Value;
@@ -69,7 +76,7 @@ export class Model {
     const require = (holds: boolean, code: string) => holds || this.#refusals.push(code);
     if (op === 'get') {
       require(!this.stepsOf(key).some(isPatch), 'invalid_parameter');
-      this.read = old?.value;
+      [this.read, this.#readKey] = [old?.value, key];
     } else if (op === 'check')
       require((this.before[key] !== undefined) === (step.if === 'exists'), 'precondition_failed');
     else if (op === 'delete') this.items[key] = undefined;

@@ -3,7 +3,7 @@ import { furtherSeeds, seeds } from '@circlet/shared/testing/cases.ts';
 import type { Circlet } from 'circlet/client';
 import { expect } from 'vitest';
 import type { Stage } from './scenarios.ts';
-import { drawCase, type Items, textOf, valueOf } from './transaction-model.ts';
+import { ANY_TWO, drawCase, type Items, textOf, valueOf } from './transaction-model.ts';
 
 const LABELS = { contentType: 'application/ld+json', meta: { by: 'ada' } };
 const NO_LABELS = { contentType: 'application/json', meta: {} };
@@ -52,10 +52,17 @@ async function load({ raw }: Circlet, bucket: string, keys: readonly string[]): 
   return Object.fromEntries(found);
 }
 
+const matcherOf = (_: string, value: unknown): unknown =>
+  value === ANY_TWO ? expect.toBeOneOf([2, '#2.0']) : value;
+
 function shown(items: Items): object {
   const all = Object.entries(items).map(([key, item]) => [
     key,
-    item && { value: item.value, ttl: item.ttl, ...(item.hasLabels ? LABELS : NO_LABELS) },
+    item && {
+      value: JSON.parse(JSON.stringify(item.value), matcherOf),
+      ttl: item.ttl,
+      ...(item.hasLabels ? LABELS : NO_LABELS),
+    },
   ]);
   return Object.fromEntries(all);
 }

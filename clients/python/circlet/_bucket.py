@@ -1,4 +1,5 @@
 from collections.abc import Callable
+from dataclasses import replace
 from typing import cast
 
 from ._errors import CircletError
@@ -25,19 +26,21 @@ class AsyncBucket(_Keys[V]):
         end = self._http.end(deadline)
         async with self._turn(self._path(key), end):
             while True:
-                state = await self._read_for_update(key, end)
+                state, quorum = await self._read_for_update(key, end)
                 entry: Entry[V] | None = self._values.resolve(state)
                 context = state.get("context")
                 if not (entry and state["siblingsOmitted"]):
                     break
                 # Storing the merge of these siblings makes room for the rest.
-                await self._write(self._put(key, entry.value, headers_of(_kept(entry), context), entry), end)
+                put = self._put(key, entry.value, headers_of(_kept(entry), context), entry)
+                await self._write(replace(put, query=quorum), end)
             value: V | Unchanged = changed(change, entry, default)
             if value is UNCHANGED:
                 return entry.value if entry else cast(V, default)
             if entry and ttl is None:
                 ttl = _kept(entry)
-            await self._write(self._put(key, value, headers_of(ttl, context), entry), end)
+            put = self._put(key, value, headers_of(ttl, context), entry)
+            await self._write(replace(put, query=quorum), end)
             return value
 
     async def delete(self, key: str, *, deadline: float | None = None) -> bool:
@@ -59,21 +62,24 @@ class AsyncBucket(_Keys[V]):
         async with self._turn(request.path, end):
             return await self._write(request, end, idempotency_key)
 
-    async def _read_for_update(self, key: str, end: float) -> State:
-        """With a merge, goes on without owners that are down: a value that they hold becomes a sibling."""
+    async def _read_for_update(self, key: str, end: float) -> tuple[State, dict[str, object]]:
+        """With a merge, goes on without owners that are down: a value that they hold becomes a sibling.
+
+        It also returns the quorum for the put, for which the coordinator reads the expiry.
+        """
         if not self._may_skip_owners():
-            return await self._read(key, end)
+            return await self._read(key, end), self._quorum
         for quorum in (None, 1):
             request = Request("GET", self._path(key), self._quorum | {"r": quorum})
             request.is_final = lambda error: error.problem.get("ownersDown") is True
             try:
-                return state_of(await self._send(request, end))
+                return state_of(await self._send(request, end)), request.query
             except CircletError as error:
                 if not request.is_final(error):
                     raise
                 if not error.problem.get("got"):
                     break
-        return {"status": 404}
+        return {"status": 404}, self._quorum
 
 
 def _kept(entry: Entry) -> Ttl:

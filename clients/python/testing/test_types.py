@@ -10,7 +10,17 @@ from opentelemetry import trace
 from pydantic import BaseModel
 from test_calls import WithBucket, requests
 
-from circlet import AsyncAtomic, AsyncCirclet, Atomic, Bucket, Circlet, Codec, Entry, InvalidValueError
+from circlet import (
+    ABSENT,
+    AsyncAtomic,
+    AsyncCirclet,
+    Atomic,
+    Bucket,
+    Circlet,
+    Codec,
+    Entry,
+    InvalidValueError,
+)
 
 
 @dataclass
@@ -40,6 +50,11 @@ class Types(WithBucket):
         self.assertEqual(assert_type(users.get_many(["k"]), dict[str, User]), {"k": ADA})
         self.assertEqual(next(users.watch("k")).value, ADA)
         self.assertEqual(self.ordinary.get("k"), {"name": "Ada"})
+
+    def test_a_condition_lets_a_patch_create_a_value_for_a_codec(self) -> None:
+        users = self.client.atomic(self.name, codec=USERS)
+        users.patch("k", [{"op": "set", "path": ["name"], "value": "Ada"}], if_match=ABSENT)
+        self.assertEqual(users.get("k"), ADA)
 
     def test_a_pydantic_model_keeps_its_dates_and_integer_keys(self) -> None:
         order = Order(day=date(2026, 5, 1), items={42: 1})
