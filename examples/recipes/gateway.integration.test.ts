@@ -1,5 +1,5 @@
 import { createServer } from 'node:http';
-import { drop, listen } from '@circlet/cluster/testing/fault-proxy.ts';
+import { drop, listen, loseResponse } from '@circlet/cluster/testing/fault-proxy.ts';
 import { clusterForFile, proxyTo } from '@circlet/cluster/testing/fixtures.ts';
 import { getRequestListener } from '@hono/node-server';
 import { connect } from 'circlet/client';
@@ -51,9 +51,11 @@ it("the cluster gets the gateway's token, and none of the caller's credentials",
   expect(behind.seen[0]?.headers).not.toHaveProperty('cookie');
 });
 
-it("the client retries a write that was lost on the gateway's way to the cluster", async () => {
+it("the client retries a write and a read that were lost on the gateway's way to the cluster", async () => {
   const { url, behind } = await start();
-  behind.next(drop);
-  expect(await connect({ url, token: 'ada' }).atomic('shop').increment('visits')).toBe(1);
-  expect(behind.seen).toHaveLength(2);
+  const shop = connect({ url, token: 'ada' }).atomic('shop');
+  behind.next(loseResponse, undefined, drop);
+  await shop.increment('visits');
+  expect(await shop.get('visits')).toBe(1);
+  expect(behind.seen).toHaveLength(4);
 });

@@ -11,7 +11,7 @@ export function gateway(url: string, circletToken: string, verifyToken: (token: 
     // Circlet gets the gateway's token, and none of the caller's credentials.
     const headers = { ...c.req.header(), authorization: `Bearer ${circletToken}`, cookie: undefined };
     return await proxy(target, { raw: c.req.raw, headers }).catch((cause: unknown) => {
-      throw new HTTPException(502, { cause }); // Clients retry a 502, but not a 500.
+      throw new HTTPException(502, { cause }); // Clients would not retry a read after Hono's 500.
     });
   });
 }
