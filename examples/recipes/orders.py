@@ -14,6 +14,8 @@ def place_order(circlet: Circlet, id: str, items: dict[str, int]) -> bool:
     except (OutOfRangeError, PreconditionFailedError) as error:
         if error.outcome_unknown:
             raise
-        # Either an item is sold out, or an earlier call has placed an order with this id.
+        if isinstance(error, OutOfRangeError):
+            return False  # An item is sold out.
+        # An earlier call has placed an order with this id.
         return bool(orders.get(id) == items)
     return True

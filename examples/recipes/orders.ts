@@ -17,8 +17,9 @@ export async function placeOrder(circlet: Circlet, id: string, items: Items): Pr
     return true;
   } catch (error) {
     const refusal = error instanceof TransactionError && error.code;
-    if (refusal !== 'out_of_range' && refusal !== 'precondition_failed') throw error;
-    // Either an item is sold out, or an earlier call has placed an order with this id.
+    if (refusal === 'out_of_range') return false; // An item is sold out.
+    if (refusal !== 'precondition_failed') throw error;
+    // An earlier call has placed an order with this id.
     return isDeepStrictEqual(await orders.get(id), { ...items });
   }
 }

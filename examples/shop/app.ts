@@ -37,7 +37,7 @@ export async function createShop(circlet: Circlet): Promise<Hono> {
     } catch (error) {
       const refusal = error instanceof TransactionError && error.code;
       if (refusal !== 'out_of_range' && refusal !== 'precondition_failed') throw error;
-      return await sales.has(sale);
+      return refusal === 'precondition_failed';
     }
   }
 
