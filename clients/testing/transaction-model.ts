@@ -138,7 +138,7 @@ export function drawCase(random: Prng, bucketTtl: number, isTransact: boolean, m
     const item = { value: pick<Value>(at, record, record), ttl: pick(0, 5000), hasLabels: true };
     before[key] = pick(item, item, undefined);
   }
-  // A failing create or patch that is its key's first step is refused by the cluster, which must choose among them.
+  // A failing step that is its key's only one reaches the cluster, which must then choose among several refusals.
   const failsOften = mayFail && random.next() < 0.4;
   let model = new Model(before, bucketTtl);
   for (let count = 0; count < STEPS; count++) {
@@ -164,7 +164,10 @@ export function drawCase(random: Prng, bucketTtl: number, isTransact: boolean, m
     const next = new Model(before, bucketTtl, [...model.steps, step]);
     if (next.refusals.length === model.refusals.length) model = next;
     else if (failsOften) {
-      if (op !== 'check' && model.stepsOf(key).length === 0 && !step.schema) model = next;
+      if (op === 'check' || step.schema || model.stepsOf(key).length > 0) continue;
+      model = next;
+      keys.splice(keys.indexOf(key), 1);
+      if (keys.length === 0) break;
     } else if (mayFail && random.next() < 0.2) return next;
   }
   return model;
