@@ -13,7 +13,7 @@ import { connect } from 'circlet/client';
 import { startCluster } from 'circlet/testing';
 import { afterAll, describe, expect, it, vi } from 'vitest';
 import { testRecipes } from '../examples/recipes/testing/crash-tests.ts';
-import { pythonRecipes } from '../examples/recipes/testing/python.ts';
+import { pythonRecipes, testPythonJobs } from '../examples/recipes/testing/python.ts';
 import { CAPABILITIES } from './testing/capabilities.ts';
 import { type Driver, start } from './testing/driver.ts';
 import { installDrivers } from './testing/drivers.ts';
@@ -182,4 +182,5 @@ describe('many waiters', () => {
 
 describe('the Python recipes', () => {
   testRecipes(pythonRecipes(), cluster.url, TRIES_ALL);
+  testPythonJobs(cluster.url);
 });
