@@ -130,6 +130,13 @@ describe('long integers', () => {
     );
   });
 
+  it('a schema that would round an id is refused', async () => {
+    const numbers = new Codec(undefined, z.object({ id: z.coerce.number() }));
+    for (const id of ['1234567890123456789', '-9007199254740993'])
+      await expect(numbers.decode(toUtf8(`{"id":${id}}`), AT)).rejects.toThrow('that the schema rounds');
+    expect(await numbers.decode(toUtf8(`{"id":${2 ** 60}}`), AT)).toEqual({ id: 2 ** 60 });
+  });
+
   it('a schema that asks for a bigint gets the exact id, also one that JavaScript could have written as a number', async () => {
     const ids = new Codec(undefined, z.coerce.bigint());
     const property = fc.asyncProperty(

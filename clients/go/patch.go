@@ -3,6 +3,7 @@ package circlet
 import (
 	"context"
 	"encoding/json"
+	"strings"
 	"time"
 )
 
@@ -56,9 +57,17 @@ func (a *Atomic[T]) PatchEntry(ctx context.Context, key string, operations []Ope
 	if combined(putOptions, options...).kinds&conditionOption != 0 || !requiresFields[T]() {
 		return a.patch(ctx, key, operations, options)
 	}
-	entry, err := a.patch(ctx, key, operations, append([]Option{IfExists()}, options...))
+	entry, err := a.patch(ctx, key, operations, append([]Option{IfExists(), refusingIdleTTL(options)}, options...))
 	explainMissingValue(err)
 	return entry, err
+}
+
+// refusingIdleTTL fails a patch that cannot create its key, if it has a TTL that is only for a new key.
+func refusingIdleTTL(options []Option) Option {
+	if ttl := combined(putOptions, options...).ttl; ttl == "" || strings.HasPrefix(ttl, "keep") {
+		return Option{}
+	}
+	return Option{err: invalid("A patch keeps the expiry, and creates no key for a type that requires fields, so WithTTL would do nothing. Use Update or Touch to change the expiry.")}
 }
 
 // explainMissingValue says where the condition came from, because the caller gave none.

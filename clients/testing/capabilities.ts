@@ -284,6 +284,7 @@ export const CAPABILITIES: typeof SCENARIOS = {
     await expectFailure(call('patch', given), NO_VALUE);
     expect(await call('has', ATOMIC)).toBe(false);
     const { etag } = await direct.atomic(bucket).set('k', { name: 'Ada' });
+    await expectFailure(call('patch', { ...given, ttl: 1000 }), INVALID);
     await call('patch', given);
     expect(await call('get', ATOMIC)).toEqual({ name: 'Ada', field: 1 });
     const stale = { ...REFUSED, message: expect.not.stringContaining('no value') };

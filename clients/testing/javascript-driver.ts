@@ -220,7 +220,8 @@ async function perform(command: Command, reply: (reply: Reply) => void): Promise
     keep: () => keys.update(key, () => UNCHANGED),
     take: () => atomic.take(key),
     put: async () => entryOf(await atomic.set(key, value)),
-    patch: async () => entryOf(await atomic.patch(key, [{ op: 'set', path: ['field'], value }], condition)),
+    patch: async () =>
+      entryOf(await atomic.patch(key, [{ op: 'set', path: ['field'], value }], { ...condition, ttlSeconds })),
     request: async () => {
       const headers = { 'content-type': 'application/json' };
       const { status, body } = await client.raw.request({

@@ -1,9 +1,9 @@
-import { CircletError } from '../errors.ts';
+import { CircletError, invalidParameter } from '../errors.ts';
 import { keyPath } from '../names.ts';
 import type { InnerRawClient } from '../raw.ts';
 import type { SendOptions } from '../transport/call.ts';
 import { withDeadline } from '../transport/deadline.ts';
-import type { RawPutOptions, ReadResult, Sibling, WriteResult } from '../types.ts';
+import type { RawPutOptions, ReadResult, Sibling, TtlOptions, WriteResult } from '../types.ts';
 import type { AtomicDeleteOptions, Entry, Patched, PatchOptions, Version } from './types.ts';
 
 export interface Stored
@@ -13,6 +13,14 @@ export interface Stored
 
 export const NO_VALUE_TO_PATCH =
   'The key has no value, and a handle with a schema does not create one from a patch or the increment of a field. Create the value first; nothing was written.';
+
+/** A patch's `ttlSeconds` is for a key that it creates, so it would do nothing on one that cannot create a key. */
+export function refuseIdleTtl({ ttlSeconds, keepTtl }: TtlOptions): void {
+  if (ttlSeconds !== undefined && !keepTtl)
+    throw invalidParameter(
+      'A patch keeps the expiry, and creates no key through a handle with a schema, so ttlSeconds would do nothing. Use update() or touch() to change the expiry.',
+    );
+}
 
 /** The requests for one atomic key, with bytes as values and without queueing. A `deadlineMs` bounds each request. */
 export class AtomicKey {

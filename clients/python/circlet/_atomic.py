@@ -24,7 +24,7 @@ from ._keys import (
 )
 from ._lease import Lock, lock_path
 from ._lock import Mutex
-from ._patch import Operation, Patched, explain_missing_value, increment_of
+from ._patch import Operation, Patched, explain_missing_value, increment_of, refuse_idle_ttl
 from ._values import META, Entry, V, labels_of, revision_of, ttl_of
 
 
@@ -181,6 +181,7 @@ class AsyncAtomic(_Keys[V]):
         """
         if if_match is not None or not self._values.codec:
             return await self._patch(key, operations, if_match, ttl, idempotency_key, deadline)
+        refuse_idle_ttl(ttl)
         try:
             return await self._patch(key, operations, EXISTS, ttl, idempotency_key, deadline)
         except CircletError as error:

@@ -42,6 +42,16 @@ def increment_of(by: int, min: int | None, max: int | None) -> Operation:
     return cast(Operation, {"op": "increment", "by": by, **bounds})
 
 
+def refuse_idle_ttl(ttl: object) -> None:
+    """A patch's TTL is for a key that it creates, so it would do nothing on one that cannot create a key."""
+    if ttl is not None and not isinstance(ttl, str | tuple):
+        raise CircletError(
+            "invalid_parameter",
+            "A patch keeps the expiry, and creates no key with a codec, so ttl would do nothing. "
+            "Use update or touch to change the expiry.",
+        )
+
+
 def explain_missing_value(error: CircletError) -> None:
     """The caller gave no condition, so the refusal must say where that came from."""
     if error.code == "precondition_failed":
