@@ -1,5 +1,6 @@
 import { randomBytes } from 'node:crypto';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
+import { coordinatorHeartbeat } from '@circlet/shared/protocol/last-release.ts';
 import { identityOf } from '@circlet/shared/io/identity.ts';
 import { readSecrets } from '@circlet/shared/io/secrets.ts';
 import { FrameBuilder, type FrameHeader } from '@circlet/shared/protocol/frame.ts';
@@ -53,7 +54,7 @@ function frame(message: Message, more: Partial<FrameHeader> = {}): Uint8Array {
   return builder.finish();
 }
 
-const heartbeat: Message = { kind: 'heartbeat', id: 1, sentMs: 0 };
+const heartbeat: Message = { ...coordinatorHeartbeat(0), id: 1 };
 
 async function eventCount(name: string, event: string): Promise<number> {
   const { storage, coordinators } = cluster.layout;

@@ -78,7 +78,7 @@ export class AdminTest implements AdminPort {
   }
 
   release(node: string): Promise<ReleaseResponse> {
-    return Promise.resolve(this.releases.get(node) ?? { kind: 'release', earlierCoordinators: [] });
+    return Promise.resolve(this.releases.get(node) ?? { kind: 'release' });
   }
 
   setTopology(topology: Topology): void {

@@ -102,7 +102,6 @@ export class Rig {
       newBoot: () => bootOf(this.boots.length),
       isFatal: (error) => this.isFatal(error),
       fatal: (error) => this.log.push(`fatal ${String(error)}`),
-      dropped: (event) => this.log.push(`dropped ${event.kind}`),
       discarded: () => this.log.push('discarded'),
       ...options,
     });

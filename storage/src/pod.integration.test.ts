@@ -2,6 +2,7 @@ import { execFileSync, spawnSync } from 'node:child_process';
 import { copyFileSync, existsSync, mkdirSync, renameSync, rmSync, statSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { setImmediate as nextTurn, setTimeout as sleep } from 'node:timers/promises';
+import { coordinatorHeartbeat } from '@circlet/shared/protocol/last-release.ts';
 import { Telemetry } from '@circlet/otel/metrics/telemetry.ts';
 import { identityOf } from '@circlet/shared/io/identity.ts';
 import { MemoryBus } from '@circlet/shared/io/memory-bus.ts';
@@ -110,7 +111,7 @@ class FakeCoordinator {
   /** Learns the pod's current boot and epoch. Needed again after each restart. */
   async handshake(): Promise<Extract<Message, { kind: 'heartbeatAck' }>> {
     this.pod = undefined;
-    const heartbeatAck = await this.request({ kind: 'heartbeat', id: ++this.lastId, sentMs: 0 });
+    const heartbeatAck = await this.request({ ...coordinatorHeartbeat(0), id: ++this.lastId });
     return must(
       heartbeatAck.kind === 'heartbeatAck' ? heartbeatAck : undefined,
       'a heartbeat is acknowledged',

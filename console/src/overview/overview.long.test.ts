@@ -8,7 +8,7 @@ import { browserForFile, expectToFit, NO_CHROMIUM, PATIENCE } from '../../testin
 
 type Node = NodeList['nodes'][number];
 
-const cluster = await embeddedClusterForFile({ members: 4, spares: 1, version: '0.1.0' });
+const cluster = await embeddedClusterForFile({ members: 4, spares: 1, version: '0.9.0' });
 const { url } = cluster;
 const open = browserForFile();
 

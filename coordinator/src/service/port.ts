@@ -103,7 +103,7 @@ export interface DiagnosticsPort {
   readonly name: string;
   readonly events: EventLog;
   readonly cluster: ClusterView;
-  /** Always resolves. A node of an earlier release is `silent`. */
+  /** Always resolves. */
   inquire(node: string, inquiry: Inquiry): Promise<InquiryResponse>;
   /** Returns this coordinator's part of a bug report. */
   report(): Promise<Record<string, unknown>>;
@@ -151,17 +151,17 @@ export interface NodeStatus {
   readonly lastReport: HeartbeatAck | undefined;
   /** The epoch in which the node sent that ack. */
   readonly reportEpoch?: number | undefined;
-  /** The node's keys that have a value. Undefined while it counts them, and for an earlier release. */
+  /** The node's keys that have a value. Undefined while it counts them. */
   readonly liveKeys?: number | undefined;
-  /** Undefined for the memory engine, and for an earlier release. */
+  /** Undefined for the memory engine. */
   readonly freeBytes?: number | undefined;
-  /** Undefined until the node's current boot has named it, and for an earlier release. */
+  /** Undefined until the node's current boot has named it. */
   readonly engine?: string | undefined;
   /** The zone of the node's NATS server, if that is not the node's own. */
   readonly natsZone?: string | undefined;
   /** Undefined if the node reports no background work. */
   readonly jobs?: readonly JobReport[] | undefined;
-  /** Undefined for a node without a backup location, and for an earlier release. */
+  /** Undefined for a node without a backup location. */
   readonly lastBackups?: LastBackups | undefined;
   /** The last alarm `majority_lost` that the node has reported. */
   readonly majorityLoss?: MajorityLoss | undefined;

@@ -112,16 +112,14 @@ describe('request traces', () => {
     expect(spans().map(({ name }) => name)).toEqual(['merge a', 'hint on c for b', 'hint on c', 'write']);
   });
 
-  it('the span of a listing’s call is named "list", whichever message it sends', () => {
+  it('the span of a listing’s call is named "list"', () => {
     const none = new Uint8Array(0);
     const range = { from: none, end: none, vnodes: none, withDeleted: false };
     const page = { reverse: false, delimiter: none, prefixBytes: 0, limit: 10, atMs: 0 };
     emit({ type: 'begun', report });
-    emit({ type: 'sent', sent: sentRequest(5, 'a', { kind: 'list', ...range }) });
     emit({ type: 'sent', sent: sentRequest(6, 'b', { kind: 'browse', ...range, ...page }) });
     traces.discarded();
-    const calls = spans().slice(0, 2);
-    expect(calls.map(({ name }) => name)).toEqual(['list a', 'list b']);
+    expect(spans()[0]?.name).toBe('list b');
   });
 
   it('spans of replies that arrive after the quorum was met are marked late', () => {

@@ -152,13 +152,13 @@ export const nodesSchema = z
           .int()
           .optional()
           .describe(
-            "The free space on the node's volume, less what RocksDB keeps for compactions. Absent for the memory engine and for an earlier release.",
+            "The free space on the node's volume, less what RocksDB keeps for compactions. Absent for the memory engine.",
           ),
         engine: z
           .string()
           .optional()
           .describe(
-            "The engine of the node's store, such as `sqlite`, `rocksdb` or `memory`. Absent for an earlier release, and for a few seconds after the node or the coordinator starts.",
+            "The engine of the node's store, such as `sqlite`, `rocksdb` or `memory`. Absent for a few seconds after the node or the coordinator starts.",
           ),
         majorityLost: z
           .object({ at: z.iso.datetime().nullable(), vnodes: z.int(), nodes: z.array(z.string()) })
@@ -208,15 +208,11 @@ export const nodesSchema = z
             }),
           )
           .optional()
-          .describe(
-            'Background work in progress. Absent if there is none, or the node is down or of an earlier release.',
-          ),
+          .describe('Background work in progress. Absent if there is none, or the node is down.'),
         liveKeys: z
           .int()
           .nullable()
-          .describe(
-            'Keys with a value of which this node has a replica. Null while the node counts them, and for a node of an earlier release.',
-          ),
+          .describe('Keys with a value of which this node has a replica. Null while the node counts them.'),
         keys: z
           .int()
           .nullable()
@@ -234,7 +230,7 @@ export const nodesSchema = z
           .object({ keys: z.int(), oldestAgeMs: z.int() })
           .optional()
           .describe(
-            'Keys on this node that have the intent of an unfinished transaction. Absent if the node is down or of an earlier release.',
+            'Keys on this node that have the intent of an unfinished transaction. Absent if the node is down.',
           ),
         reaping: z.object({
           rows: z

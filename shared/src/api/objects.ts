@@ -6,10 +6,7 @@ import { problemSchema } from './problems.ts';
 const key = {
   bucket: z.string(),
   key: z.string(),
-  atomic: z
-    .boolean()
-    .optional()
-    .describe('Names the atomic key. Coordinators up to 0.4.0 refuse this field.'),
+  atomic: z.boolean().optional().describe('Names the atomic key.'),
 };
 /** The conditions of a write of an atomic key, in a batch or a transaction. */
 export const tagConditions = {

@@ -24,8 +24,8 @@ const FORGOTTEN_MS = 150_000;
 const TOPIC_PREFIX = 'lasting ';
 
 /**
- * A process's lasting alarms: those that end when their cause does. They travel as cluster events, which processes of
- * earlier releases pass on too. Time is counted in ticks, so a process that was frozen does not count its pause.
+ * A process's lasting alarms: those that end when their cause does. They travel as cluster events.
+ * Time is counted in ticks, so a process that was frozen does not count its pause.
  */
 export class Alarms {
   /** By name, whether the alarm is raised. */

@@ -223,7 +223,6 @@ describe('a machine that throws', () => {
       'handle heartbeat',
       'handle read',
       'log event_dropped',
-      'dropped message',
       'handle heartbeat',
       'commit',
       'log fine',
@@ -244,10 +243,7 @@ describe('a machine that throws', () => {
     rig.host.deliver({ kind: 'asked', id: 3 });
     rig.settle();
     expect(rig.frames).toEqual([]);
-    expect(rig.log.filter((line) => line.startsWith('dropped'))).toEqual([
-      'dropped message',
-      'dropped asked',
-    ]);
+    expect(rig.log.filter((line) => line === 'log event_dropped')).toHaveLength(2);
   });
 
   // @rule 20
@@ -269,7 +265,7 @@ describe('a machine that throws', () => {
       'rollback',
       'discarded',
     ]);
-    expect(rig.log).not.toContain('dropped asked');
+    expect(rig.log).not.toContain('log event_dropped');
     expect(rig.boots).toHaveLength(2);
   });
 

@@ -17,7 +17,7 @@ const TICK_MS = 100;
 
 /**
  * Asks which storage nodes answer through one server. It sends ordinary heartbeats on the subjects of its role, so it
- * needs no further permissions and nodes of earlier releases answer. It uses a name of its own, so that its
+ * needs no further permissions. It uses a name of its own, so that its
  * subscription attracts none of the process's frames.
  *
  * The absence of "no responders" would not do as an answer: a server whose routes hang keeps their subscriptions.

@@ -50,7 +50,7 @@ export class ServerChoice {
       return undefined;
     if (compareSides(side, here) < 0) return server;
     if (this.self === undefined || !here.has(this.self)) return undefined;
-    // The other side should come here. Nodes that are of an earlier release, or know only one server, never will.
+    // The other side should come here. Nodes that know only one server never will.
     const key = [...side].toSorted().join();
     this.tie = tie?.side === key ? tie : { side: key, sinceMs: nowMs };
     return nowMs - this.tie.sinceMs >= TIE_WAIT_MS ? server : undefined;

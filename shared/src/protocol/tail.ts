@@ -13,13 +13,13 @@ import type { Infer, Schema } from '../codec/schema.ts';
 export interface TailField<T = unknown> {
   readonly tag: number;
   readonly schema: Schema<T>;
-  /** Releases up to 0.3.0 need this field before its message. No new field does. */
+  /** The field travels before its message. No new field does. */
   readonly isAhead?: true;
 }
 
 /**
- * No message has this tag or a higher one, and each message numbers its new fields from here. A field with a lower tag
- * is a message of its own to releases up to 0.3.0.
+ * No message has this tag or a higher one, and each message numbers its new fields from here. A few older fields have
+ * lower tags, which no message may take.
  */
 export const FIRST_FIELD_TAG = 192;
 

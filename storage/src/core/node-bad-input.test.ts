@@ -1,4 +1,5 @@
 import { isDeepStrictEqual } from 'node:util';
+import { coordinatorHeartbeat } from '@circlet/shared/protocol/last-release.ts';
 import type { FrameHeader } from '@circlet/shared/protocol/frame.ts';
 import type { Message } from '@circlet/shared/protocol/message.ts';
 import { INCARNATION_JUMP_MAX } from '@circlet/shared/swim/member.ts';
@@ -30,7 +31,7 @@ const gossip = (updates: Extract<Message, { kind: 'swim' }>['updates'], incarnat
 const headerLike = (pod: Pod) => ({ epoch: pod.epoch, topology: pod.topology });
 
 function statuses(pod: Pod, net = five().net): readonly string[] {
-  const [reply] = net.fromCoordinator(pod, { kind: 'heartbeat', id: 1, sentMs: 0 });
+  const [reply] = net.fromCoordinator(pod, { ...coordinatorHeartbeat(0), id: 1 });
   return reply?.kind === 'heartbeatAck' ? reply.members.map(({ name, status }) => `${name} ${status}`) : [];
 }
 
@@ -53,7 +54,7 @@ describe('invalid messages from a peer', () => {
     const { net, a } = five();
     net.fromPeer(a, { name: 'e', ...headerLike(a) }, message);
     expect(net.events('a')).toEqual(['bad_gossip']);
-    const [reply] = net.fromCoordinator(a, { kind: 'heartbeat', id: 1, sentMs: 0 });
+    const [reply] = net.fromCoordinator(a, { ...coordinatorHeartbeat(0), id: 1 });
     const members = reply?.kind === 'heartbeatAck' ? reply.members : [];
     expect(members.map(({ name, status }) => `${name} ${status}`)).toEqual(
       MEMBERS.map((name) => `${name} alive`),

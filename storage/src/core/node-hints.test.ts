@@ -1,3 +1,4 @@
+import { coordinatorHeartbeat } from '@circlet/shared/protocol/last-release.ts';
 import { makeActor } from '@circlet/shared/causality/dot.ts';
 import { contextOf, emptyContext } from '@circlet/shared/causality/context.ts';
 import { encodeState } from '@circlet/shared/causality/state-codec.ts';
@@ -13,7 +14,7 @@ import { FIVE, KEY, lead, merge, OTHER, read, refusals, stored, elsewhere } from
 import { diskOf, keyOf, keyOfOthers, keysOwnedBy, topologyOf } from '../../testing/ring.ts';
 import { decodeRow } from './store/row.ts';
 
-const HEARTBEAT: Message = { kind: 'heartbeat', id: 1, sentMs: 0 };
+const HEARTBEAT: Message = { ...coordinatorHeartbeat(0), id: 1 };
 const [FOR_A, FOR_B] = [0b001, 0b010];
 
 /** Starts every node but A. */

@@ -1,7 +1,7 @@
 import { encodeTopology, NO_TOPOLOGY } from '@circlet/shared/ring/topology.ts';
 import { NO_BACKUPS } from '@circlet/shared/protocol/operator-node/backup.ts';
 import type { Message } from '@circlet/shared/protocol/message.ts';
-import { OWN_CAPABILITIES } from '@circlet/shared/protocol/peer.ts';
+import { ALL_CAPABILITIES, coordinatorHeartbeat } from '@circlet/shared/protocol/last-release.ts';
 import { describe, expect, it } from 'vitest';
 import { MemoryStore } from './store/memory-store.ts';
 import { Net, type Pod, readyNet, ring, storeWith } from '../../testing/pods.ts';
@@ -19,7 +19,7 @@ const PING: Message = {
   reached: false,
   updates: [],
 };
-const HEARTBEAT: Message = { kind: 'heartbeat', id: 1, sentMs: 0 };
+const HEARTBEAT: Message = coordinatorHeartbeat(0);
 
 const start = (net: Net, name: string) => net.start(name, { store: storeWith(name, TOPOLOGY) });
 const isReady = (pod: Pod) => pod.node.readiness.ready;
@@ -145,11 +145,20 @@ describe('readiness at startup', () => {
 });
 
 describe('heartbeats', () => {
+  it.each([undefined, 0b11_1111])('a coordinator with the capabilities %s raises one alarm, and gets no ack', (capabilities) => {
+    const net = new Net();
+    const a = net.start('a');
+    for (let i = 0; i < 2; i++) expect(net.fromCoordinator(a, { ...coordinatorHeartbeat(0), capabilities })).toEqual([]);
+    expect(net.logs.filter(({ level }) => level === 'alarm')).toMatchObject([
+      { event: 'peer_too_old', fields: { reason: expect.stringContaining('Upgrade') } },
+    ]);
+  });
+
   it('a node acknowledges a heartbeat at any time, with both clocks and its status report', () => {
     const net = new Net();
     const a = net.start('a');
     expect(
-      net.fromCoordinator(a, { kind: 'heartbeat', id: 9, sentMs: 123 }, { toBoot: undefined }),
+      net.fromCoordinator(a, { ...coordinatorHeartbeat(123), id: 9 }, { toBoot: undefined }),
     ).toMatchObject([
       {
         kind: 'heartbeatAck',
@@ -173,7 +182,7 @@ describe('heartbeats', () => {
       kind: 'heartbeatAck',
       ready: true,
       canCommit: true,
-      capabilities: OWN_CAPABILITIES,
+      capabilities: ALL_CAPABILITIES,
       monoMs: 3000,
       wallMs: 1_700_000_003_000,
     });

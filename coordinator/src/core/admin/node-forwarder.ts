@@ -15,7 +15,7 @@ interface Limits {
 }
 
 const OPERATOR_LIMITS: Limits = { pendingMax: 16, timeoutMs: 5_000 };
-/** All nodes are asked at once. One of an earlier release never responds, and every response waits that long. */
+/** All nodes are asked at once. If one does not respond, every response waits that long. */
 export const USAGE_LIMITS: Limits = { pendingMax: NODES_MAX, timeoutMs: 1_500 };
 /** Leaves room for the exchanges of events and two reports. */
 export const INQUIRY_LIMITS: Limits = { pendingMax: 3 * NODES_MAX, timeoutMs: 4_000 };

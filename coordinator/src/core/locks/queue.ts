@@ -335,7 +335,7 @@ function endInPlace(
 ): readonly PatchOperation[] {
   const { id, isWithdrawn, isReserved, keptUntilMs } = place;
   if (isWithdrawn || keptUntilMs === 0 || earlier.some(({ path }) => path[0] === id)) return [];
-  // A client of 0.1.0 may have written a fraction, for which the patch would always be refused.
+  // A stored place may have a fraction, for which the patch would always be refused.
   if (!Number.isSafeInteger(keptUntilMs)) return [set(id, end)];
   return [{ op: 'increment', path: [id], by: 0, ...(isReserved ? { max: -1 } : { min: 1 }) }, set(id, end)];
 }

@@ -35,7 +35,7 @@ export interface OperationRecord {
 }
 
 export interface CallRecord extends Pick<SentRequest, 'node' | 'sentMs' | 'deadlineMs' | 'repliedMs'> {
-  readonly kind: OutgoingRequest['kind'];
+  readonly kind: Exclude<OutgoingRequest['kind'], 'browse'> | 'list';
   readonly wanted: string | undefined;
   readonly hintSlots: number;
   outcome: string | undefined;
@@ -53,7 +53,6 @@ export function operationRecord(
 export function callRecord({ node, request, sentMs, deadlineMs }: SentRequest): CallRecord {
   return {
     node,
-    // A trace has one name for the two messages that list keys.
     kind: request.kind === 'browse' ? 'list' : request.kind,
     wanted: request.kind === 'read' ? request.want : undefined,
     hintSlots: request.kind === 'lead' || request.kind === 'merge' ? request.hintSlots : 0,

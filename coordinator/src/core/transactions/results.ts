@@ -6,18 +6,14 @@ import type { RegisterValue } from '@circlet/shared/atomic/register.ts';
 import { revisionNumber } from '@circlet/shared/atomic/revision.ts';
 import type { OperationRefusal } from '@circlet/shared/protocol/coordinator-node/transaction-step.ts';
 import { counterAt, refusalIn } from '@circlet/shared/transaction/receipt.ts';
+import type { AtomicFailure } from '../atomic/contract.ts';
 import { conditionFieldsOf } from '../atomic/command.ts';
 import { etagOfTag } from '../atomic/etag.ts';
 import { liveValue, type Voted } from '../atomic/results.ts';
 import type { Failure } from '../client.ts';
 import { Failed } from '../flow/flow.ts';
 import { isHeld, phaseOf } from '../locks/ownership.ts';
-import {
-  type TransactionFailed,
-  type TransactionFailure,
-  type TransactionOperation,
-  type TransactionResult,
-} from './contract.ts';
+import { type TransactionFailed, type TransactionOperation, type TransactionResult } from './contract.ts';
 
 /** Returns the positions of the operations that have an increment. */
 export function countingIn(operations: readonly TransactionOperation[]): readonly number[] {
@@ -111,7 +107,7 @@ export function refused(refusal: OperationRefusal, atPrimary: Voted): Transactio
   return atPrimary.reply.receipt.length === 0 ? result : { ...result, isFinal: true };
 }
 
-function failureOf({ verdict: code, detail, tag }: OperationRefusal): TransactionFailure {
+function failureOf({ verdict: code, detail, tag }: OperationRefusal): AtomicFailure {
   if (code === 'precondition_failed') return { code, etag: tag === undefined ? undefined : etagOfTag(tag) };
   return code === 'value_too_large' ? { code, bytes: detail } : { code, index: detail };
 }

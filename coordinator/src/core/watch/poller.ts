@@ -18,7 +18,7 @@ export interface PollerEnv {
   readonly scheduler: Scheduler;
   /** The pollers that await a reply, by message id. */
   readonly asked: Map<number, Poller>;
-  /** By node: since when a boot has been asked for a position without answering. An earlier release never does. */
+  /** By node: since when a boot has been asked for a position without answering. */
   readonly unanswered: Map<string, { readonly boot: string | undefined; readonly sinceMs: number }>;
 }
 

@@ -32,14 +32,13 @@ export class BackupHandler {
     return uncachedReply(200, { nodes } satisfies BackupList);
   }
 
-  /** Only storage nodes can read the backups. One of an earlier release does not respond, so a second is asked too. */
+  /** Only storage nodes can read the backups. One may not reach their location, so a second is asked too. */
   async listOfCluster(): Promise<HandlerResult> {
     const states = ringOf(this.port.cluster).topology.members.map(({ name }) => this.stateOf(name));
     if (states.every(({ status }) => status === 'off'))
       return uncachedReply(200, { backups: [] } satisfies ClusterBackupList);
     const candidates = states.filter(({ status }) => status !== 'off' && status !== 'unknown');
     let detail = 'No storage node that makes backups can be reached.';
-    // Kubernetes upgrades the last node first.
     for (const { name, reason } of candidates.toReversed().slice(0, 2)) {
       const response = await this.port.listBackups(name);
       if (response.kind === 'backups' && response.reason === '') {
@@ -56,7 +55,7 @@ export class BackupHandler {
       detail =
         response.kind === 'backups'
           ? `${name} cannot read the backups: ${response.reason}.`
-          : `${name} did not list the backups in time: ${reason ?? 'it may not reach the backup location, or run an earlier release'}.`;
+          : `${name} did not list the backups in time: ${reason ?? 'it may not reach the backup location'}.`;
     }
     return { problem: { code: 'backup_refused', ...this.withBusCause(detail) }, headers: {} };
   }

@@ -27,10 +27,7 @@ export interface AtomicBatchWrite extends AtomicTarget {
 export type AtomicBatchResult =
   Omit<BatchResult, 'problem'> | { readonly problem: Problem; readonly isFinal?: boolean | undefined };
 
-/**
- * A malformed operation on an atomic key has a reason of its own. Coordinators up to 0.4.0 refuse each such operation
- * with the reason `operation`, by which a client knows them.
- */
+/** A malformed operation on an atomic key has a reason of its own. */
 export function reasonOfMalformed(isAtomic: boolean): string {
   return isAtomic ? 'atomic' : 'operation';
 }

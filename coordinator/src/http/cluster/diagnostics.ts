@@ -9,7 +9,7 @@ import type { HttpRequest } from '../request.ts';
 
 const REASONS: Readonly<Record<NoResponse['why'], string>> = {
   unreachable: 'the coordinator cannot reach the node',
-  silent: 'the node did not answer in time, or is of an earlier release',
+  silent: 'the node did not answer in time',
   overloaded: 'the coordinator is collecting too many reports',
   not_ready: 'the coordinator has no topology',
   internal: 'the coordinator failed',

@@ -3,7 +3,6 @@ import type { HeartbeatAck } from '@circlet/shared/protocol/coordinator-node/hea
 import { JOB_DONE } from '@circlet/shared/protocol/operator-node/jobs.ts';
 import type { MajorityLoss } from '@circlet/shared/protocol/node-node/majority-loss.ts';
 import type { Ring } from '@circlet/shared/ring/topology.ts';
-import { canCommit, intentsOf } from '@circlet/shared/protocol/peer.ts';
 import type { ClusterView } from '../../service/port.ts';
 import { isoTimeOf } from '../parse/http-date.ts';
 import { availabilityOf, isRefilling } from '../../service/availability.ts';
@@ -35,7 +34,7 @@ export function nodeStats(view: ClusterView, ring: Ring): NodeSummary[] {
       ...(ring.isRemoved(name) && { removed: true as const }),
       ...(downSince !== null && { downSince, missedEpochs: missedEpochsOf(view, ring, name) }),
       ...(reachable && lastReport?.writable === false && { diskFull: true as const }),
-      ...(reachable && lastReport && !canCommit(lastReport) && { readOnly: true as const }),
+      ...(reachable && lastReport?.canCommit === false && { readOnly: true as const }),
       ...(reachable &&
         slow && { slow: { replyMs: Math.ceil(slow.replyMs), othersMs: Math.ceil(slow.othersMs) } }),
       ...(majorityLoss && { majorityLost: majorityLostOf(majorityLoss) }),
@@ -66,7 +65,7 @@ export function nodeStats(view: ClusterView, ring: Ring): NodeSummary[] {
       },
       backlog: backlogOf(view, ring, name, 'backlogs'),
       stalledBacklog: backlogOf(view, ring, name, 'stalledBacklogs'),
-      intents: reachable && lastReport ? intentsOf(lastReport) : undefined,
+      intents: reachable && lastReport ? (lastReport.intents ?? { keys: 0, oldestAgeMs: 0 }) : undefined,
       reaping: { rows: lastReport?.reaping.dead ?? null, waitsFor: lastReport?.reaping.waitsFor ?? null },
       version: lastReport?.version ?? null,
     };

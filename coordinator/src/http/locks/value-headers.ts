@@ -3,7 +3,7 @@ import { HOLDER_VALUE_BYTES_MAX } from '../../core/locks/holder-value.ts';
 import { invalidParameter } from '../../service/problems.ts';
 import type { HttpRequest } from '../request.ts';
 
-/** The value is a header because a coordinator of 0.3.0 refuses a body, and must still grant the lock. */
+/** A lock's value travels in a header, because a request for a lock has no body. */
 export function lockValueOf(request: HttpRequest): string | undefined {
   const header = request.header('circlet-lock-value');
   if (header === undefined) return undefined;

@@ -5,7 +5,7 @@ import { type ClusterCondition, conditionsOf } from './conditions.ts';
 export const RECORDER_TICK_MS = 500;
 /** How often a node is asked while the coordinator has nothing new for it. */
 const IDLE_TICKS = 10;
-/** A node of an earlier release never answers. */
+/** How long to wait for a node's answer. */
 const SILENT_TICKS = 60;
 /** After a pause this long, the coordinator takes nodes for silent although it was the one that did not listen. */
 const PAUSE_MS = 1_500;

@@ -24,9 +24,9 @@ const listFields = {
   withDeleted: bool,
 };
 
+/** Only a coordinator of 0.7.0 sends this, to a node whose first heartbeat ack it has yet to get. */
 export const list = struct(listFields);
 
-/** The first releases skip this message, and get `list` if a listing needs neither `reverse` nor `delimiter`. */
 export const browse = struct({
   ...listFields,
   /** These three are explained in `ListRange`. The owner skips the rest of a folder after a key that may be live. */

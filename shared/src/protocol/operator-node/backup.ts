@@ -82,13 +82,6 @@ export const clusterBackups = withTail(
 
 export type ClusterBackups = Infer<typeof clusterBackups>;
 
-/** Follows `clusterBackups`, for a coordinator of an earlier release. A node of such a release sends only this. */
-export const backupListResponse = struct({
-  id: varint,
-  backups: list(struct(summary), CLUSTER_BACKUPS_LISTED_MAX),
-  reason,
-});
-
 /** Part of each heartbeat ack of a member that has a backup location. */
 export const lastBackups = struct({
   /** When the newest complete and the newest degraded backup of its generation began, or 0 if there is none. */
@@ -98,7 +91,7 @@ export const lastBackups = struct({
   everyMs: varint,
 });
 
-/** What shows that backups do not succeed. Releases up to 0.4.0 do not send it. */
+/** What shows that backups do not succeed. */
 export const backupAttempts = struct({
   /** When the newest torn backup of its generation began, or 0 if there is none. */
   tornMs: varint,

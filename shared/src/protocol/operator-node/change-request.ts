@@ -51,7 +51,7 @@ export const changeResponse = struct({
   reason: ascii(200, /^[ -~]*$/),
 });
 
-/** A member of an earlier release does not respond. */
+/** Asks a member for its free space, before a change that fills it. The other fields are for 0.7.0 (`last-release.ts`). */
 export const releaseRequest = struct({ id: varint });
 
 export const releaseResponse = withTail(
@@ -62,7 +62,6 @@ export const releaseResponse = withTail(
     freeBytes: optional(varint),
   }),
   {
-    /** Present if the member can follow a removal too. These coordinators cannot. */
     removalSupport: {
       tag: 125,
       schema: struct({ earlierCoordinators: list(nodeName, CHANGED_MAX) }),

@@ -1,5 +1,4 @@
-import type { AtomicResult } from '@circlet/coordinator/core/atomic/contract.ts';
-import type { TransactionFailure } from '@circlet/coordinator/core/transactions/contract.ts';
+import type { AtomicFailure, AtomicResult } from '@circlet/coordinator/core/atomic/contract.ts';
 import { type Answer, describeAnswer, type Operation } from '../../checks/atomic/history.ts';
 import type { AtomicLedger } from '../../checks/atomic/ledger.ts';
 import { actionOf, answerOf, type Writer } from '../../scenarios/atomic-calls.ts';
@@ -169,7 +168,7 @@ function resultName(result: AtomicResult): string {
   return failureName(result.failure);
 }
 
-export function failureName(failure: TransactionFailure): string {
+export function failureName(failure: AtomicFailure): string {
   if ('isContended' in failure) return 'contended';
   return 'outcome' in failure && failure.outcome !== undefined
     ? `${failure.code} ${failure.outcome}`

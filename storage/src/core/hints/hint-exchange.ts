@@ -52,7 +52,7 @@ export class HintExchange {
       window,
       firstId,
       mayAsk: (peer, cycle) => this.isHolder(peer, cycle) && store.hasRoomFor('copies'),
-      takesMany: () => false,
+      takesMany: false,
       send: (cycle, { id, fetch: pull }) => {
         cycle.effects.push(toPeer(pull.peer, { kind: 'hintPull', id, after: pull.after }));
         // A retry begins at the first hint, because a move counts only unbroken passes (`hint-passes.ts`).

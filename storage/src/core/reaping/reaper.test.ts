@@ -1,3 +1,4 @@
+import { coordinatorHeartbeat } from '@circlet/shared/protocol/last-release.ts';
 import { CLOCK_ERROR_MS } from '@circlet/shared/protocol/limits.ts';
 import type { ReapReady } from '@circlet/shared/protocol/node-node/reaping.ts';
 import { describe, expect, it } from 'vitest';
@@ -11,7 +12,7 @@ const READY: ReapReady = { waitsFor: 'nothing', dead: 0 };
 
 /** Returns the reap readiness that a node reports in its heartbeat. */
 function readinessOf(net: Net, name: string): ReapReady | undefined {
-  const [response] = net.fromCoordinator(net.pod(name), { kind: 'heartbeat', id: 1, sentMs: 0 });
+  const [response] = net.fromCoordinator(net.pod(name), { ...coordinatorHeartbeat(0), id: 1 });
   return response?.kind === 'heartbeatAck' ? response.reaping : undefined;
 }
 

@@ -27,7 +27,7 @@ class Job {
       window: new RequestWindow(),
       firstId: 0,
       mayAsk: () => true,
-      takesMany: () => true,
+      takesMany: true,
       send: (_, request) => this.sent.push(request),
       ...options,
     });
@@ -77,7 +77,7 @@ it('the window holds many small responses or few large ones, however many peers 
 
 it('a peer gets several requests only if it keeps them', () => {
   expect(new Job(from(['a'])).settle()).toBe(REQUESTS_PER_PEER);
-  expect(new Job(from(['a']), { takesMany: () => false }).settle()).toBe(1);
+  expect(new Job(from(['a']), { takesMany: false }).settle()).toBe(1);
 });
 
 it('a second job gets a request at once, then half of the window, and all of it when the first ends', () => {

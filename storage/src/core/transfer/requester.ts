@@ -29,8 +29,8 @@ export interface RequesterOptions<F extends Fetch> {
   readonly firstId: number;
   readonly mayAsk: (peer: string, cycle: Cycle) => boolean;
   readonly send: (cycle: Cycle, request: RowRequest<F>) => void;
-  /** Whether the peer can have several requests waiting. */
-  readonly takesMany: (peer: string) => boolean;
+  /** Whether a peer can have several requests waiting. */
+  readonly takesMany: boolean;
   /** A retry keeps its id, so a response counts however late it is. The job must tell two responses apart. */
   readonly reusesIds?: true;
 }
@@ -174,9 +174,9 @@ export class Requester<F extends Fetch> {
     }
   }
 
-  private nextOf({ name, fetches, open }: Peer<F>): F | undefined {
+  private nextOf({ fetches, open }: Peer<F>): F | undefined {
     const { takesMany, reusesIds } = this.options;
-    if (open.size >= (takesMany(name) ? REQUESTS_PER_PEER : 1)) return undefined;
+    if (open.size >= (takesMany ? REQUESTS_PER_PEER : 1)) return undefined;
     // The peer must still remember every open id, or it could answer a duplicate with other pages (rule 3).
     if (!reusesIds && [...open.values()].some(({ id }) => this.lastId - id >= IDS_PER_PEER / 2))
       return undefined;
