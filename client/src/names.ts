@@ -55,21 +55,3 @@ export function keyPath(bucket: string, key: string): string {
 
 /** The queue of a lock is the atomic key with this prefix before the lock's name. */
 export const LOCK_QUEUE_PREFIX = '.circlet-lock-queue:';
-
-/** Listings and watches leave out the queues of locks, unless they ask for them by name. Earlier coordinators do not. */
-export function isListed(
-  name: string,
-  {
-    atomic,
-    key,
-    prefix,
-  }: {
-    readonly atomic?: boolean | undefined;
-    readonly key?: string | undefined;
-    readonly prefix?: string | undefined;
-  },
-): boolean {
-  return (
-    !atomic || !name.startsWith(LOCK_QUEUE_PREFIX) || (key ?? prefix ?? '').startsWith(LOCK_QUEUE_PREFIX)
-  );
-}

@@ -50,7 +50,7 @@ const EVENTS = new Map<string | undefined, Shape>([
   ['reset', { reason: 'string' }],
   ['change', { ...RESULT, key: 'string', status: 'number' }],
   ['synced', {}],
-  ['cursor', { current: 'boolean', 'elapsedMs?': 'number', 'time?': 'string' }],
+  ['cursor', { current: 'boolean', elapsedMs: 'number', time: 'string' }],
   ['unreadable', { key: 'string' }],
 ]);
 
@@ -104,12 +104,9 @@ function expiryOf(headers: TransportResponse['headers']): Expiry {
   return { ttlSeconds: ttl === undefined ? undefined : Number(ttl), expiresAt: headers['circlet-expires'] };
 }
 
-/**
- * A proxy that compresses a response marks its ETag as weak or appends the encoding, and that tag would never
- * match. Coordinators of earlier releases send no copy of it.
- */
+/** A proxy that compresses a response marks its `ETag` as weak or appends the encoding, and that tag would never match. */
 export function etagOf(headers: TransportResponse['headers']): string | undefined {
-  return headers['circlet-etag'] ?? headers['etag']?.replace(/^W\/|-(?:gzip|br|zstd|deflate)(?="$)/g, '');
+  return headers['circlet-etag'];
 }
 
 function revisionOf(text: string | undefined): Pick<WriteResult, 'revision'> | undefined {
@@ -142,7 +139,7 @@ export function touchResult(response: TransportResponse): TouchResult | undefine
   throw responseError(response, true);
 }
 
-/** Reads the response to a get with `If-None-Match: *`, which has a body only if it comes from an earlier release. */
+/** Reads the response to a get with `If-None-Match: *`, which has a body only if a proxy has dropped that header. */
 export function presenceOf(response: TransportResponse): Presence {
   if (response.status === 304 && isFromCoordinator(headOf(response)))
     return response.headers['circlet-conflict'] === undefined ? 'value' : 'siblings';
@@ -263,8 +260,8 @@ export function watchEvent(
     key: string;
     reason: string;
     current: boolean;
-    elapsedMs?: number;
-    time?: string;
+    elapsedMs: number;
+    time: string;
   };
   if (type === 'reset') return { type, reason: json.reason };
   if (type === 'cursor')
@@ -284,13 +281,12 @@ export function watchEvent(
 export function keyPage(
   response: TransportResponse,
   hasSummaries: boolean,
-  isListed: (name: string) => boolean,
 ): KeyPage {
   const page = jsonOf(response, PAGE) as wire.KeyPage;
-  const objects = page.objects?.filter(({ key }) => isListed(key)) ?? [];
+  const objects = page.objects ?? [];
   return {
-    keys: page.keys?.filter(isListed) ?? objects.map(({ key }) => key),
-    prefixes: page.prefixes?.filter(isListed) ?? [],
+    keys: page.keys ?? objects.map(({ key }) => key),
+    prefixes: page.prefixes ?? [],
     objects: hasSummaries
       ? []
       : objects.map((json) => ({ key: json.key, ...embeddedResult(response, json, true) })),

@@ -409,7 +409,7 @@ export interface NodeInfo {
     | undefined;
   readonly weight: number;
   readonly vnodes: number;
-  /** Keys with a value of which the node has a replica. Absent if the coordinator is of an earlier release. */
+  /** Keys with a value of which the node has a replica. Null while the node counts them. */
   readonly liveKeys?: number | null;
   /** Background work in progress, such as `transfer` or `backup`. `leftMs` is null if there is no estimate. */
   readonly jobs?:
@@ -423,7 +423,7 @@ export interface NodeInfo {
     readonly owed: number | null;
     readonly oldestAgeMs: number | null;
   };
-  /** Keys that unfinished transactions hold. Absent if the node is down, or it or the coordinator is of an earlier release. */
+  /** Keys that unfinished transactions hold. Absent if the node is down. */
   readonly intents?: { readonly keys: number; readonly oldestAgeMs: number } | undefined;
   readonly reaping: { readonly rows: number | null; readonly waitsFor: string | null };
   readonly version: string | null;

@@ -8,7 +8,7 @@ export const event = (name: string, data: object, id?: string): string =>
 export const RESET = event('reset', { reason: 'start' }, '');
 export const SYNCED = event('synced', {});
 export const cursor = (id: string, current = true, times?: object): string =>
-  event('cursor', { current, ...times }, id);
+  event('cursor', { current, elapsedMs: 0, time: new Date().toISOString(), ...times }, id);
 
 export function change(key: string, value: unknown, fields?: object): string {
   const valueBase64 = Buffer.from(JSON.stringify(value)).toString('base64');

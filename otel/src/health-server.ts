@@ -24,10 +24,7 @@ export interface MemberHealth {
   readonly isCatchingUp?: true;
 }
 
-/**
- * Asks `/healthz/ready` for stricter checks. It is a header because earlier releases ignore one, whereas an
- * unknown path would keep their pods unready after a rollback.
- */
+/** Asks `/healthz/ready` for stricter checks. */
 export const STRICT_PROBE = { 'circlet-probe': 'strict' } as const;
 
 export interface Health {

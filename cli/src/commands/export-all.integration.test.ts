@@ -72,7 +72,7 @@ test('import --all keeps the other properties of a bucket unless --replace is gi
 
 test.each([
   ['/v1/usage', edit<Usage>((usage) => ({ ...usage, complete: false })), EXIT.unavailable, 'too few nodes'],
-  ['/v1/usage', problem('not_found'), EXIT.failure, 'An earlier release may lack the route'],
+  ['/v1/usage', problem('not_found'), EXIT.failure, 'Check that the URL has no /v1'],
   [
     '/v1/access',
     edit<CallerAccess>(({ name }) => ({ name, grants: [{ buckets: ['user*'], may: ['list', 'read'] }] })),

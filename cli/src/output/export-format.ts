@@ -23,7 +23,7 @@ export function exportLine(
   return `${head},"siblings":[${sorted.map(({ ttl, content }) => `{${ttl}${content}}`).join(',')}]}\n`;
 }
 
-/** The line has no field `key`, so no importer of an earlier release can store it as an ordinary key. */
+/** The line has no field `key`, so no importer can take it for an ordinary key. */
 export function atomicExportLine(key: string, value: Sibling, revision: bigint | undefined): string {
   const revisionField = revision === undefined ? '' : `"revision":"${revision}",`;
   return `{"atomicKey":${JSON.stringify(key)},${revisionField}${ttlField(value)}${contentFields(value)}}\n`;

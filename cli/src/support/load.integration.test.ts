@@ -66,13 +66,11 @@ test('status counts each coordinator of --url once, and warns of one that does n
   });
 });
 
-test('status gives a light load one line, and a coordinator of an earlier release none', async () => {
+test('status gives a light load one line', async () => {
   expect(await status(cluster.url)).toMatch(
     /^Load of .* the one coordinator that answered: 1 unit\..*\n(?!KIND)/m,
   );
-  proxy.fault = ({ path }) =>
-    path.endsWith('traffic') ? edit<Traffic>((real) => ({ ...real, load: undefined })) : undefined;
-  expect(await status(proxy.url)).not.toContain('Load');
+  
 });
 
 test('status shows the load without a warning to a token of five requests a second', async () => {

@@ -24,7 +24,7 @@ const SHAPE: Shape = {
   },
 };
 
-/** Asks every coordinator that the URLs lead to. Returns undefined if none tells its load, as no earlier release does. */
+/** Asks every coordinator that the URLs lead to. Returns undefined if none tells its load. */
 export async function loadOf(options: GlobalOptions): Promise<CombinedLoad | undefined> {
   const found = await Promise.all((options.url ?? [URL_DEFAULT]).map((url) => loadsBehind(url, options)));
   const loads = [...new Map(found.flatMap((each) => [...each])).values()];
@@ -46,7 +46,7 @@ async function loadsBehind(url: string, options: GlobalOptions): Promise<Readonl
     const error = results.find((result) => result instanceof CircletError);
     if (error !== undefined) {
       const hasUsedUpRate = error.problem?.reason === 'rate' && loads.size > 0;
-      if (error.status !== 404 && !hasUsedUpRate)
+      if (!hasUsedUpRate)
         sayWarning(`The load may lack a coordinator at ${new URL(url).origin}: ${reasonOf(error)}.`);
       // A coordinator that hangs would make each further round wait too.
       break;

@@ -409,7 +409,6 @@ describe('failures', () => {
     ...[302, 308, 403, 404, 405, 413].map(
       (status) => [`a proxy's ${status}`, forBatches(() => reply(status, ''))] as const,
     ),
-    ['a coordinator of 0.4.0', failingEach(400, { code: 'invalid_parameter', reason: 'operation' })] as const,
   ])('after %s, calls go alone for a minute, with one warning', async (_name, script) => {
     const { keys, sent, warn } = setUp(script, { retry: false });
     for (const afterMs of [0, 59_999, 1]) {

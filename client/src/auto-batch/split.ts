@@ -31,11 +31,7 @@ export function split(response: TransportResponse, operations: readonly Operatio
     const parts = operations.map(({ op }) => (op === 'get' ? ALONE : new CircletError(error.message, error)));
     return { parts, refusal: error.message };
   }
-  const isTooOld = results.some(({ status, problem }) => status === 400 && problem?.reason === 'operation');
-  return {
-    parts: results.map((result) => (needsOwnRequest(result) ? ALONE : responseOf(result, response))),
-    refusal: isTooOld ? 'The coordinator is too old for some of its operations.' : undefined,
-  };
+  return { parts: results.map((result) => (needsOwnRequest(result) ? ALONE : responseOf(result, response))) };
 }
 
 /** These depend on the options or the token of a call, and not on the route. */

@@ -55,14 +55,13 @@ export class StreamClock {
     this.#receivedMs = nowMs();
   }
 
-  /** Returns the heartbeat's age. An earlier release sends no times, so its heartbeats age from their arrival. */
-  onHeartbeat(elapsedMs: number | undefined, time: string | undefined): number {
+  /** Returns the heartbeat's age. */
+  onHeartbeat(elapsedMs: number, time: string): number {
     this.#hasHeartbeat = true;
-    if (elapsedMs === undefined) return nowMs() - this.#receivedMs;
     // Over weeks, a coordinator with a faster clock would otherwise hide a growing delay.
     this.#openedMs = Math.min(this.#openedMs, this.#receivedMs - elapsedMs);
     const writtenMs = this.#openedMs + elapsedMs;
-    if (time !== undefined) this.#offsetMs = writtenMs - Date.parse(time);
+    this.#offsetMs = writtenMs - Date.parse(time);
     return nowMs() - writtenMs;
   }
 

@@ -1,6 +1,6 @@
 import { asCircletError, CircletError, invalidParameter } from '../errors.ts';
 import { isFinalRefusal, isTransient, pauseMsAfter } from '../final-refusal.ts';
-import { bucketPath, checkName, isListed } from '../names.ts';
+import { bucketPath, checkName } from '../names.ts';
 import { queryOf } from '../query.ts';
 import { onAbort } from '../transport/abort.ts';
 import type { Coordinator } from '../transport/coordinators.ts';
@@ -22,8 +22,6 @@ const STEADY_MS = 5_000;
 /** An older heartbeat has waited behind outdated states. A new stream skips the rest of them. */
 const LATE_MS = 3_000;
 
-/** During an upgrade, one URL leads to coordinators with and without watches. A running watch takes this many 404s from each. */
-const REFUSALS_MAX = 8;
 
 /**
  * Follows a watch from coordinator to coordinator. The first connection fails as any read does, so that a wrong URL
@@ -43,8 +41,6 @@ export async function* rawWatch(
   let wasOpen = false;
   let failures = 0;
   let untried: Coordinator[] = [];
-  /** How many times in a row each coordinator has responded that it lacks the route. */
-  const refusals = new Map<Coordinator, number>();
   const stall = new StallCheck();
   let hasExpiries = false;
   /** The clock of the first stream that has timed an expiry since the last reset. */
@@ -64,7 +60,6 @@ export async function* rawWatch(
           openedMs ??= performance.now();
           wasOpen = true;
           stall.check(event, coordinator.url);
-          if ('key' in event && !isListed(event.key, options)) continue;
           if (event.type === 'reset') cursor = timedBy = undefined;
           if (event.type === 'change') hasExpiries ||= event.expiresInMs.some(Number.isFinite);
           if (event.type !== 'cursor') {
@@ -88,24 +83,15 @@ export async function* rawWatch(
         if (signal.aborted) return;
         error = asCircletError(thrown);
       }
-      if (openedMs !== undefined) {
-        refusals.clear();
-        if (performance.now() - openedMs >= STEADY_MS) failures = 0;
-      }
+      if (openedMs !== undefined && performance.now() - openedMs >= STEADY_MS) failures = 0;
       failures++;
       if (error.code === 'unreachable' || error.code === 'no_response') http.avoid(coordinator);
-      const lacksRoute = error.status === 404 && (!wasOpen || isFinalRefusal(error));
-      refusals.set(coordinator, lacksRoute ? (refusals.get(coordinator) ?? 0) + 1 : 0);
-      const refusalsMax = wasOpen ? REFUSALS_MAX : 1;
-      const isFinal = lacksRoute
-        ? http.order().every((each) => (refusals.get(each) ?? 0) >= refusalsMax)
-        : !isTransient(error);
-      if (isFinal) throw lacksRoute && isFinalRefusal(error) ? withoutWatches(error) : error;
+      if (!isTransient(error)) throw error;
       const failsOver = openedMs === undefined && untried.length > 0;
       const delayMs = wasOpen
         ? pauseMsAfter(error) + http.retry.backoffMs(failures)
         : http.retry.delayMs(failures, error.retryAfterMs);
-      const mayPass = wasOpen || error.retryable || lacksRoute || (error.status ?? 0) >= 500;
+      const mayPass = wasOpen || error.retryable ||  (error.status ?? 0) >= 500;
       if ((delayMs === undefined || !mayPass) && !failsOver) throw error;
       if (wasOpen) yield { type: 'disconnected', error };
       if (!failsOver) await pause(delayMs as number, signal);
@@ -115,13 +101,6 @@ export async function* rawWatch(
   } finally {
     for (const unsubscribe of subscriptions) unsubscribe();
   }
-}
-
-function withoutWatches({ code, status, traceId, problem }: CircletError): CircletError {
-  const detail = 'The coordinator is probably of an earlier release, which has no watches.';
-  const advice = "Otherwise, check that the URL is a coordinator's, without /v1 and with its public port.";
-  const details = { code, status, traceId, problem: problem && { ...problem, detail } };
-  return new CircletError(`${code} (${status}): ${detail} ${advice}`, details);
 }
 
 function pathOf(bucket: string, options: RawWatchOptions): (cursor?: string) => string {

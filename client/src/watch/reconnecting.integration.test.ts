@@ -126,19 +126,13 @@ describe('the failures of a watch', () => {
     ]);
   });
 
-  it('a watch that finds no route names an earlier release first', async () => {
+  it('a watch that finds no route fails at once', async () => {
     const changes = client((await scriptedWatch({ refusal: 404 })).url)
       .bucket('b')
       .watch();
-    expect((await failureOf(changes.next())).message).toMatch(/earlier release.*URL/);
+    expect(await failureOf(changes.next())).toMatchObject({ status: 404 });
   });
 
-  it('a running watch outlasts a few 404s from a URL that leads to two releases', async () => {
-    const { url } = await scriptedWatch([...START, null], { refusal: 404 }, { refusal: 404 }, [
-      change('a', 2),
-    ]);
-    expect(await take(client(url).bucket('b').watch(), 2)).toMatchObject([{ value: 1 }, { value: 2 }]);
-  });
 });
 
 describe('a reset', () => {

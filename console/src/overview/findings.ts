@@ -47,7 +47,7 @@ export function verdictOf(
     const detail = `Every node is up. Each write goes to ${plural(Math.min(replicas, up), 'node')}.`;
     return { tone: 'good', title: 'Serving', detail };
   }
-  // A coordinator of an earlier release does not say what is unavailable.
+  // The coordinator may not have noticed yet what is unavailable.
   const least = replicasChange === undefined ? replicas : Math.min(replicasChange.from, replicasChange.to);
   const hasQuorums = least - down > least / 2;
   return {

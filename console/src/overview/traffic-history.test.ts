@@ -51,11 +51,6 @@ it('the rates of coordinators that answer in turn are added, until a coordinator
   expect(recentOf(a, b, gets('a', [20, 911], {}))).toMatchObject({ coordinators: 1, requests: 0 });
 });
 
-it('the response of an earlier release, which has no history, adds no traffic', () => {
-  const { history: _, ...earlier } = gets('old', [0, 10], {});
-  expect(recentOf(earlier as Traffic)).toMatchObject({ points: [], coordinators: 0 });
-});
-
 it('the load leaves out a coordinator that has not answered lately', () => {
   const load = { total: 5, refused: 0, busiest: [] };
   const responses = [60, 80, 100].map((until) => ({ ...gets(`${until}`, [0, until], {}), load }));

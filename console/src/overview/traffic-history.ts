@@ -64,8 +64,7 @@ export class TrafficHistory {
   private readonly responses = new Map<string, Traffic>();
 
   add(traffic: Traffic): void {
-    // During an upgrade, a coordinator of an earlier release answers without a history.
-    if (Object.hasOwn(traffic, 'history')) this.responses.set(traffic.instance, traffic);
+    this.responses.set(traffic.instance, traffic);
     const oldestMs = this.untilMs - KEEP_MS;
     for (const [instance, { history }] of this.responses)
       if (Date.parse(history.until) < oldestMs) this.responses.delete(instance);
@@ -98,7 +97,6 @@ export class TrafficHistory {
   }
 }
 
-/** A coordinator of an earlier release lists none. */
 function failuresOf(responses: readonly Traffic[]): Failure[] {
   const merged = new Map<string, Failure>();
   const all = responses.flatMap(({ failures = [] }) => failures);

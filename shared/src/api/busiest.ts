@@ -34,9 +34,8 @@ export function withoutCookie(key: string): string {
  */
 export function combined(loads: readonly Load[]): CombinedLoad {
   const entries = new Map<string, BusyEntry>();
-  for (const told of loads.flatMap(({ busiest }) => busiest)) {
-    // A coordinator of 0.5.0 sends whole cookies.
-    const entry = told.name === undefined ? told : { ...told, name: withoutCookie(told.name) };
+  for (const entry of loads.flatMap(({ busiest }) => busiest)) {
+    
     const id = JSON.stringify([entry.kind, entry.bucket, entry.name, entry.id]);
     const { load = 0, refused = 0 } = entries.get(id) ?? {};
     entries.set(id, { ...entry, load: load + entry.load, refused: refused + entry.refused });

@@ -121,7 +121,6 @@ export class ChangeHandler {
     return { problem: { code: 'change_refused', detail }, headers: {} };
   }
 
-  /** It comes before the request to a member, because one of an earlier release would not respond to that. */
   private async check(change: TopologyChange): Promise<Checked> {
     const { ring } = this.port.cluster;
     if (change.verb === 'remove' && ring !== undefined) return await checkRemoval(this.port, change.names);

@@ -70,7 +70,7 @@ describe('the lead of an atomic key (rule 31)', () => {
     expect(atomic.read('r')).toBe(40);
   });
 
-  it('an owner that ignores proposals and votes, as the previous release does, delays only the first write', () => {
+  it('an owner that ignores proposals and votes delays only the first write', () => {
     const atomic = new AtomicStory();
     const { world, A } = atomic;
     world.tap({ to: A, kind: ['propose', 'vote'] }, 'drop');
