@@ -104,7 +104,7 @@ async function renew(store: SecretStore, host: string | undefined): Promise<stri
   return applyCommands(store, []);
 }
 
-/** The CLI of 0.3.0 overlooks a Secret of the TLS type, and an older copy of the overlay can overwrite it. */
+/** An older copy of the overlay can overwrite the Ingress's Secret. */
 export function warnOfSkippedIngress(store: SecretStore): void {
   const [name] = INGRESS_FILES;
   if (![name, 'circlet-https.crt', 'ca.crt'].every((each) => store.has(each))) return;

@@ -26,12 +26,14 @@ export function coordinatorHeartbeat(sentMs: number): MessageOf<'heartbeat'> {
   return { kind: 'heartbeat', id: 0, sentMs, capabilities: ALL_CAPABILITIES };
 }
 
+export const isBeforeLastRelease = (version: string): boolean => /^0\.[1-6]\./.test(version);
+
 /**
  * Whether the sender runs a release before 0.7.0. Such a process may acknowledge a request that it has not understood. A
  * coordinator states no version, so those of 0.5.0 and 0.6.0 pass, and they understand all that a node sends.
  */
 export function isTooOld(message: MessageOf<'heartbeat'> | MessageOf<'heartbeatAck'>): boolean {
-  if (message.kind === 'heartbeatAck') return /^0\.[1-6]\./.test(message.version);
+  if (message.kind === 'heartbeatAck') return isBeforeLastRelease(message.version);
   return ((message.capabilities ?? 0) & ALL_CAPABILITIES) !== ALL_CAPABILITIES;
 }
 

@@ -31,7 +31,7 @@ export interface Manifest {
   readonly damaged: number;
   /** The size of the rows file. */
   readonly bytes: number;
-  /** The cluster backup that this is a valid part of. Earlier releases ignore it. */
+  /** The cluster backup that this is a valid part of. */
   readonly partOf?: PartOf | undefined;
   /** Present if the node has ever served a transaction, or has an intent. */
   readonly hasTransactions?: true;
@@ -42,9 +42,9 @@ export interface Manifest {
  * checksum. Format 1 was never released.
  */
 export const FORMAT = 2;
-/** The same, with a row that has an intent. Releases up to 0.3.0 could not serve its key, and refuse this format. */
+/** The same, with a row that has an intent. */
 export const FORMAT_WITH_INTENTS = 3;
-/** Likewise, with a row that a group of transactions holds, which 0.4.0 could not serve. */
+/** Likewise, with a row that a group of transactions holds. */
 export const FORMAT_WITH_HOLDS = 4;
 const FORMATS = [FORMAT, FORMAT_WITH_INTENTS, FORMAT_WITH_HOLDS] as const;
 export const HEADER_BYTES = 8;

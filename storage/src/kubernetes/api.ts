@@ -8,7 +8,7 @@ export interface ApiAccess {
   readonly port: string;
   /** The service account directory, with `token`, `ca.crt` and `namespace`. */
   readonly account: string;
-  /** A file with a token that outlasts the grace period. The manifests of earlier releases have none. */
+  /** A file with a token that outlasts the grace period. */
   readonly spareToken?: string;
 }
 
@@ -30,7 +30,7 @@ export interface SetView {
   readonly ordinalsEnd: number;
   /** The StatefulSet was deleted together with its pods. Another may be about to replace it. */
   readonly isDeleted: boolean;
-  /** Undefined if the account may not list pods, as under the manifests of earlier releases. */
+  /** Undefined if the account may not list pods, as when its Role has been deleted. */
   readonly pods: readonly PodView[] | undefined;
   /** The pods that the StatefulSet wants, but that have no machine or do not exist yet. */
   readonly unplaced: readonly string[];
@@ -126,7 +126,7 @@ export class KubernetesApi {
     };
   }
 
-  /** Adds an event for `kubectl describe pod`, unless the manifests are too old to allow that. */
+  /** Adds an event for `kubectl describe pod`, if the account may. */
   async announceWait({ name, uid }: PodView, message: string): Promise<void> {
     const namespace = this.read('namespace');
     const now = new Date().toISOString();

@@ -31,7 +31,7 @@ const NO_API = 'the Kubernetes API refuses this pod or is unreachable';
 /**
  * Decides when a terminating storage pod may stop: once every other member is up and has its data. It joins two
  * views, because each misses something. Gossip sees a dead machine long before Kubernetes does, and the topology
- * shows the refill of a pod that is Ready because it runs an earlier release. Kubernetes knows which pods are about
+ * shows the refill of a pod that is already Ready. Kubernetes knows which pods are about
  * to stop.
  *
  * No member stops while another pod has no machine, because that pod could take the member's and keep it down.

@@ -8,7 +8,7 @@ const LENGTH_BYTES = 2;
 
 /**
  * The blocks of the redo log. All are padded to one size, so that SQLite overwrites a block in its page and touches no other.
- * The first block creates the table, which earlier releases ignore.
+ * The first block creates the table.
  */
 export class LogTable {
   private readonly database: DatabaseSync;

@@ -36,7 +36,7 @@ interface Quiet {
 const QUIET_GAP_MS = 50;
 /** The quiet application counts only after this part of the flood, when that has reached its full rate. */
 const RAMP = 1 / 6;
-/** A coordinator of 0.5.0, which `--against` may name, remembers a quiet application for this long. */
+/** Long enough for a coordinator to forget the previous flood. */
 const FORGET_MS = 5_000;
 
 /** What a busy application does to a quiet one, which sends 20 requests a second to its own bucket, without retries. */
