@@ -12,7 +12,7 @@ import { type Row, tablePrinter } from './runner/report.ts';
  * Request failures and latency while one of three NATS servers is frozen or replaced (3 storage nodes, 2
  * coordinators, N=3). Every pod chooses its own server, so the benchmark disrupts each server in turn.
  */
-export const preset = new Command('bench:bus')
+export const preset = new Command('bus')
   .option('--rate <n>', 'requests per second, half of them puts', aboveZero, 200)
   .option('--seconds <n>', 'how long a server is frozen', aboveZero, 10)
   .option('--zones <n>', 'spread the processes over this many zones', aboveZero)

@@ -29,7 +29,7 @@ const VALUE = Buffer.alloc(256, 1);
  * then alternates between that key and a new one, so that both are measured on the same warm processes at the
  * same time.
  */
-export const preset = new Command('bench:busy-key')
+export const preset = new Command('busy-key')
   .addArgument(new Argument('[workloads...]', 'workloads to run').choices(WORKLOADS.map(({ name }) => name)))
   .option('--writes <n>', 'rewrites of the key before it is measured', aboveZero, 100_000)
   .option('--window <n>', 'writes per measurement', aboveZero, 1_000)

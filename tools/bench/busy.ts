@@ -88,7 +88,7 @@ const JOBS: Readonly<Record<string, (cluster: BenchCluster, options: Options) =>
 };
 
 /** How long background work takes beside requests, and what it does to their latency. */
-export const preset = new Command('bench:busy')
+export const preset = new Command('busy')
   .option('--keys <n>', 'keys in the cluster', positive, 100_000)
   .option('--value-bytes <n>', 'size of a value', positive, 256)
   .option('--missed <n>', 'puts that a node misses before `repair` and `hints`', positive, 180_000)

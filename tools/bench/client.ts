@@ -37,7 +37,7 @@ const CALLS: Record<string, (handles: Handles, key: string) => Promise<unknown>>
  * The CPU time of the client and of the servers per call: with the client's `node:http` transport, with Node's `fetch`, and
  * with `autoBatch`. Each caller has a key of its own. The clients alternate, and the median round of each is reported.
  */
-export const preset = new Command('bench:client')
+export const preset = new Command('client')
   .option('--calls <n>', 'calls in each round', aboveZero, 2_000)
   .option('--rounds <n>', 'measured rounds, after one to warm up', aboveZero, 5)
   .option('--concurrency <n>', 'calls in flight', aboveZero, 32)

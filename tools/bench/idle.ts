@@ -16,7 +16,7 @@ const KEYS = 10_000;
 const WARM_UPS = 3;
 
 /** A coordinator's CPU for a put after an idle time, as a ratio to before, and its memory. Each round has new clusters. */
-export const preset = new Command('bench:idle')
+export const preset = new Command('idle')
   .option('--seconds <n>', 'the idle time', positive, 120)
   .option('--operations <n>', 'puts in each phase', positive, 20_000)
   .option('--rounds <n>', 'repetitions', positive, 3)

@@ -7,7 +7,7 @@ import type { Chunk } from '../../cli/src/import/importer.ts';
 import { readInput } from '../../cli/src/import/read/read-input.ts';
 import { InputError } from '../../cli/src/import/read/record.ts';
 
-/** One measurement of `bench:import`: reads a file with one reader, and prints a Measurement. */
+/** One measurement of the benchmark `import`: reads a file with one reader, and prints a Measurement. */
 export interface Measurement {
   readonly records: number;
   readonly cpuSeconds: number;

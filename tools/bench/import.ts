@@ -44,7 +44,7 @@ const ENDLESS: readonly FileShape[] = [
  * measurement runs in its own process. Exits with 1 if Circlet's reader loses records, or if its memory grows
  * with the file size.
  */
-export const preset = new Command('bench:import')
+export const preset = new Command('import')
   .option('--megabytes <n>', 'size of the files on which readers are compared', aboveZero, 20)
   .option(
     '--large [files...]',

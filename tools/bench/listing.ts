@@ -20,7 +20,7 @@ const VALUE_BYTES = 256;
  * What the latest 20 keys of a large bucket cost, as a ratio to those of a small one. Then how fast all keys are
  * listed, and how the listing affects the latency of concurrent reads. The reads arrive at a fixed rate, like those of real clients.
  */
-export const preset = new Command('bench:listing')
+export const preset = new Command('listing')
   .option('--keys <n>', 'keys in the bucket', aboveZero, 1_000_000)
   .option('--pages <n>', 'requests for the latest keys per round', aboveZero, 1_000)
   .option('--rounds <n>', 'rounds of those requests', aboveZero, 5)

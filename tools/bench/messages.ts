@@ -32,7 +32,7 @@ const isBackground = (kind: MessageKind) => !isRequest(kind);
  * Counts the NATS messages of simulated clusters in three zones, with two coordinators. Values have 10 KB. The counts do
  * not depend on the machine.
  */
-export const preset = new Command('bench:messages')
+export const preset = new Command('messages')
   .option('--nodes <n...>', 'cluster sizes (default: 3 30 99)', (text, sizes?: readonly number[]) => [
     ...(sizes ?? []),
     positive(text),

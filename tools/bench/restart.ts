@@ -30,7 +30,7 @@ const POLL_MS = 250;
  * stores were filled in random order and are ten times their caches, and an uncached read takes 1 ms. It needs Linux
  * and a C compiler.
  */
-export const preset = new Command('bench:restart')
+export const preset = new Command('restart')
   .option('--keys <n>', 'keys in the cluster', positive, 512_000)
   .option('--away <seconds>', 'how long the node is stopped', positive, 60)
   .option('--rate <n>', 'requests a second, a third of them puts of new keys', positive, 450)

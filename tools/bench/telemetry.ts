@@ -37,7 +37,7 @@ const VALUE = Buffer.alloc(256, 'v');
  * because spans are exported then. The cluster that starts first tends to use a few per cent more, so each
  * comparison runs in both orders, with new clusters.
  */
-export const preset = new Command('bench:telemetry')
+export const preset = new Command('telemetry')
   .option('--clients <n>', 'callers in the closed loop', aboveZero, 32)
   .option(
     '--rounds <n>',

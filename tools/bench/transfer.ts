@@ -64,7 +64,7 @@ const PHASES: Readonly<Record<string, (run: Run) => Promise<string>>> = {
  * The work of a node that grows with its data: refills, moves, restores and the passes over all rows. Rates are in
  * megabytes of the store's file, beside those of SQLite alone. Nodes run within the memory limit of their manifest.
  */
-export const preset = new Command('bench:transfer')
+export const preset = new Command('transfer')
   .option('--keys <n>', 'keys in the cluster', positive, 100_000)
   .option('--value-bytes <n>', 'size of a value', positive, 256)
   .option('--reads <n>', 'reads per second in the busy phases', positive, 200)

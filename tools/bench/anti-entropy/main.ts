@@ -26,7 +26,7 @@ const sum = (figures: readonly number[]) => figures.reduce((total, figure) => to
  * What it costs two owners with n keys to confirm that they are equal, and to converge when d keys differ.
  * Messages, bytes and virtual time are deterministic for the same options; CPU time depends on the machine.
  */
-export const preset = new Command('bench:anti-entropy')
+export const preset = new Command('anti-entropy')
   .option('--keys <n>', 'keys on each owner', aboveZero, 1_000_000)
   .option(
     '--differing <list>',

@@ -40,7 +40,7 @@ const RAMP = 1 / 6;
 const FORGET_MS = 5_000;
 
 /** What a busy application does to a quiet one, which sends 20 requests a second to its own bucket, without retries. */
-export const preset = new Command('bench:neighbours')
+export const preset = new Command('neighbours')
   .addArgument(new Argument('[floods...]', 'floods to run').choices(Object.keys(FLOODS)))
   .option('--seconds <n>', 'length of each flood', aboveZero, 12)
   .option('--rounds <n>', 'rounds, of which it prints the medians, and the most failures', positive, 3)

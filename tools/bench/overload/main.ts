@@ -8,7 +8,7 @@ import { type Load, LOADS } from './loads.ts';
 type Options = { seconds: number; impatient?: true; uncapped?: true };
 
 /** Goodput and memory under overload. Each load runs with 64 clients and then with its full number, on one cluster. */
-export const preset = new Command('bench:overload')
+export const preset = new Command('overload')
   .addArgument(new Argument('[loads...]', 'loads to run').choices(LOADS.map(({ name }) => name)))
   .option('--seconds <n>', 'length of each flood', aboveZero, 15)
   .option('--impatient', 'ignore Retry-After, and retry at once')

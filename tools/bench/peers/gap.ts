@@ -29,7 +29,7 @@ let lastKey = 0;
  * How long writes stop when one process is frozen or killed. The stores run one after the other, and Circlet has
  * two coordinators and three NATS servers. Clients choose their servers, so each of its processes takes a turn in a round.
  */
-export const preset = withStoreOptions(new Command('bench:gap'))
+export const preset = withStoreOptions(new Command('gap'))
   .option('--rate <n>', 'writes per second of each client', aboveZero, 100)
   .option('--seconds <n>', 'a fault lasts until the writes of this long are acknowledged', aboveZero, 5)
   .option('--warm-up <n>', 'writes of each client before the first fault', positive, 5_000)

@@ -34,10 +34,10 @@ const WATCH_NAMES = watchWorkloadsOf(ANY_SIZES).map(({ name }) => name);
 const CPU_NAMES = [...NAMES, ...WATCH_NAMES, 'rebuild', 'busy-rebuild'];
 
 /**
- * Server CPU per operation of Circlet, beside etcd, Cassandra and another checkout. The stores take turns in each
+ * Server CPU per operation of Circlet, beside etcd and another checkout. The stores take turns in each
  * round. Compare only ratios within one run: absolute figures vary fourfold between machines.
  */
-export const preset = withVolumeOptions(withStoreOptions(new Command('bench')))
+export const preset = withVolumeOptions(withStoreOptions(new Command('peers')))
   .option('--clients <n>', 'callers in the closed loop', positive, 64)
   .option('--keys <n>', 'keys that are loaded first', positive, 100_000)
   .option('--operations <n>', 'operations per phase; slower workloads run a share', positive, 30_000)

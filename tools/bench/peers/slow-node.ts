@@ -42,7 +42,7 @@ const FAULTS: Readonly<Record<string, Fault>> = {
 };
 
 /** The latency of requests beside one slow storage process, and beside a dead one. It needs Linux and strace. */
-export const preset = withStoreOptions(new Command('bench:slow-node'))
+export const preset = withStoreOptions(new Command('slow-node'))
   .option('--rate <n>', 'requests per second', aboveZero, 200)
   .option('--seconds <n>', 'length of each fault', aboveZero, 10)
   .option('--warm-up <n>', 'requests before the first fault', aboveZero, 10_000)
