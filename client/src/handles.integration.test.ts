@@ -43,7 +43,7 @@ describe.each(['bucket', 'atomic'] as const)('a handle from %s()', (kind) => {
     expect(await numbers.getEntry('missing')).toBeUndefined();
   });
 
-  it("touch refuses to guess a TTL, and does not take the 404 of a wrong URL for a missing key", async () => {
+  it('touch refuses to guess a TTL, and does not take the 404 of a wrong URL for a missing key', async () => {
     const { numbers, proxy } = await setUp();
     expect(await failureOf(numbers.touch('k'))).toMatchObject({ code: 'invalid_parameter', outcome: 'none' });
     proxy.fault = () => respond(404, { code: 'not_found', reason: 'no_route' }, { 'circlet-trace-id': 't' });

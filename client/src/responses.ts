@@ -278,10 +278,7 @@ export function watchEvent(
   return { type, key: json.key, ...read, expiresInMs: read.siblings.map((each) => clock.expiresInMs(each)) };
 }
 
-export function keyPage(
-  response: TransportResponse,
-  hasSummaries: boolean,
-): KeyPage {
+export function keyPage(response: TransportResponse, hasSummaries: boolean): KeyPage {
   const page = jsonOf(response, PAGE) as wire.KeyPage;
   const objects = page.objects ?? [];
   return {

@@ -18,8 +18,7 @@ export class LogFloods {
     const kind = kindOf(entry);
     if (kind === undefined) return entry;
     const atMs = this.monotonicMs();
-    const flood = this.floods.get(kind) ?? { lines: BURST_LINES, atMs, suppressed: 0 };
-    this.floods.set(kind, flood);
+    const flood = this.floods.getOrInsertComputed(kind, () => ({ lines: BURST_LINES, atMs, suppressed: 0 }));
     flood.lines = Math.min(BURST_LINES, flood.lines + (atMs - flood.atMs) / 1_000);
     flood.atMs = atMs;
     if (flood.lines < 1) {

@@ -15,7 +15,7 @@ export interface Running {
   interrupt(): Promise<void>;
 }
 
-/** A home for a test that acts as a new user: the machine's own Node, none of npm's variables, and no cached newer Node. */
+/** A home for a test that acts as a new user, with none of npm's variables and tools. */
 export class NewUser {
   readonly home = realpathSync(mkdtempSync(join(tmpdir(), 'circlet-user-')));
   readonly env: NodeJS.ProcessEnv = {

@@ -1,7 +1,6 @@
 import { connect, createServer } from 'node:net';
 import { pipeline } from 'node:stream';
-import type { Traffic } from '@circlet/shared/api/traffic.ts';
-import { deadUrl, edit, listen } from '@circlet/cluster/testing/fault-proxy.ts';
+import { deadUrl, listen } from '@circlet/cluster/testing/fault-proxy.ts';
 import { clusterForFile } from '@circlet/cluster/testing/fixtures.ts';
 import { expect, onTestFinished, test } from 'vitest';
 import { jsonOf } from '../../testing/cli.ts';
@@ -70,7 +69,6 @@ test('status gives a light load one line', async () => {
   expect(await status(cluster.url)).toMatch(
     /^Load of .* the one coordinator that answered: 1 unit\..*\n(?!KIND)/m,
   );
-  
 });
 
 test('status shows the load without a warning to a token of five requests a second', async () => {

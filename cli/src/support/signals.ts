@@ -28,7 +28,7 @@ export function catchSignals(): void {
   process.on('SIGTERM', () => stop(EXIT.terminated));
 }
 
-/** A terminal sends Ctrl-C to every process of the group, and npx and the launcher forward it too. */
+/** A terminal sends Ctrl-C to every process of the group, and npx forwards it too. */
 export const SAME_SIGNAL_WITHIN_MS = 250;
 
 let first: { readonly exit: ExitCode; readonly atMs: number } | undefined;

@@ -1,6 +1,6 @@
 import { abortError } from '../errors.ts';
 
-/** Many calls often share a signal, and Node 20 warns of a leak at its eleventh listener. So each signal gets one. */
+/** Many calls often share a signal, and Node walks all its listeners to add or remove one. So each signal gets one. */
 const callbacks = new WeakMap<AbortSignal, Set<() => void>>();
 
 /** Calls back when the signal fires, or at once if it has. The returned function unsubscribes. */

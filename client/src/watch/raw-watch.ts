@@ -1,5 +1,5 @@
 import { asCircletError, CircletError, invalidParameter } from '../errors.ts';
-import { isFinalRefusal, isTransient, pauseMsAfter } from '../final-refusal.ts';
+import { isTransient, pauseMsAfter } from '../final-refusal.ts';
 import { bucketPath, checkName } from '../names.ts';
 import { queryOf } from '../query.ts';
 import { onAbort } from '../transport/abort.ts';
@@ -21,7 +21,6 @@ const STEADY_MS = 5_000;
 
 /** An older heartbeat has waited behind outdated states. A new stream skips the rest of them. */
 const LATE_MS = 3_000;
-
 
 /**
  * Follows a watch from coordinator to coordinator. The first connection fails as any read does, so that a wrong URL
@@ -91,7 +90,7 @@ export async function* rawWatch(
       const delayMs = wasOpen
         ? pauseMsAfter(error) + http.retry.backoffMs(failures)
         : http.retry.delayMs(failures, error.retryAfterMs);
-      const mayPass = wasOpen || error.retryable ||  (error.status ?? 0) >= 500;
+      const mayPass = wasOpen || error.retryable || (error.status ?? 0) >= 500;
       if ((delayMs === undefined || !mayPass) && !failsOver) throw error;
       if (wasOpen) yield { type: 'disconnected', error };
       if (!failsOver) await pause(delayMs as number, signal);

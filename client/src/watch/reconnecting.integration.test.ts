@@ -132,7 +132,6 @@ describe('the failures of a watch', () => {
       .watch();
     expect(await failureOf(changes.next())).toMatchObject({ status: 404 });
   });
-
 });
 
 describe('a reset', () => {

@@ -33,17 +33,9 @@ export class LatencyHistory {
     let interval = this.slots[index % INTERVALS_KEPT];
     if (interval?.index !== index)
       this.slots[index % INTERVALS_KEPT] = interval = { index, durations: new Map() };
-    let outcomes = interval.durations.get(operation);
-    if (outcomes === undefined) {
-      outcomes = new Map();
-      interval.durations.set(operation, outcomes);
-    }
+    const outcomes = interval.durations.getOrInsertComputed(operation, () => new Map());
     const outcome = outcomeOfStatus(status);
-    let histogram = outcomes.get(outcome);
-    if (histogram === undefined) {
-      histogram = new Histogram(DURATIONS);
-      outcomes.set(outcome, histogram);
-    }
+    const histogram = outcomes.getOrInsertComputed(outcome, () => new Histogram(DURATIONS));
     histogram.add(seconds);
   }
 

@@ -65,18 +65,16 @@ export class RecentFailures {
 
   private entryOf({ code, status, bucket: named }: RecordedFailure): Entry {
     const kind = `${code} ${status}`;
-    let entries = this.byCode.get(kind);
-    if (entries === undefined) {
-      entries = new Map();
-      this.byCode.set(kind, entries);
-    }
+    const entries = this.byCode.getOrInsertComputed(kind, () => new Map());
     const bucket = entries.has(named) || entries.size < BUCKETS_MAX ? named : undefined;
-    let entry = entries.get(bucket);
-    if (entry === undefined) {
-      entry = { code, status, bucket, counts: new Map(), lastMs: 0, traces: [] };
-      entries.set(bucket, entry);
-    }
-    return entry;
+    return entries.getOrInsertComputed(bucket, () => ({
+      code,
+      status,
+      bucket,
+      counts: new Map(),
+      lastMs: 0,
+      traces: [],
+    }));
   }
 
   /** Forgets what is too old, and returns the time. */

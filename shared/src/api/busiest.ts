@@ -35,7 +35,6 @@ export function withoutCookie(key: string): string {
 export function combined(loads: readonly Load[]): CombinedLoad {
   const entries = new Map<string, BusyEntry>();
   for (const entry of loads.flatMap(({ busiest }) => busiest)) {
-    
     const id = JSON.stringify([entry.kind, entry.bucket, entry.name, entry.id]);
     const { load = 0, refused = 0 } = entries.get(id) ?? {};
     entries.set(id, { ...entry, load: load + entry.load, refused: refused + entry.refused });

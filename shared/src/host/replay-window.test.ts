@@ -64,8 +64,7 @@ describe('duplicate detection', () => {
         const window = new ReplayWindow();
         const models = new Map<string, Model>();
         for (const { boot, jump } of moves) {
-          const model = models.get(boot) ?? new Model();
-          models.set(boot, model);
+          const model = models.getOrInsertComputed(boot, () => new Model());
           const number = Math.max(0, model.highest + jump);
           expect(window.isFirst(boot, number, 0)).toBe(model.isFirst(number));
         }

@@ -35,11 +35,6 @@ export class MemoryBus {
   }
 
   private on(subject: string): Set<TransportListener> {
-    let listeners = this.listeners.get(subject);
-    if (listeners === undefined) {
-      listeners = new Set();
-      this.listeners.set(subject, listeners);
-    }
-    return listeners;
+    return this.listeners.getOrInsertComputed(subject, () => new Set());
   }
 }

@@ -34,12 +34,7 @@ export class PreferenceLists {
   }
 
   of(vnode: number): PreferenceList {
-    let list = this.lists.get(vnode);
-    if (list === undefined) {
-      list = this.build(vnode);
-      this.lists.set(vnode, list);
-    }
-    return list;
+    return this.lists.getOrInsertComputed(vnode, () => this.build(vnode));
   }
 
   private build(vnode: number): PreferenceList {

@@ -10,11 +10,7 @@ export class ActorDots {
 
   /** Records a dot. Returns the write that it already identified, or undefined if the dot is new. */
   learn(actor: string, counter: number, write: number): number | undefined {
-    let issued = this.actors.get(actor);
-    if (issued === undefined) {
-      issued = { writes: [], covers: [] };
-      this.actors.set(actor, issued);
-    }
+    const issued = this.actors.getOrInsertComputed(actor, () => ({ writes: [], covers: [] }));
     const known = issued.writes[counter - 1];
     if (known !== undefined && known >= 0) return known;
     // Fill the gap with dots that have not been seen on any disk.

@@ -43,12 +43,7 @@ export class Copies {
   }
 
   diskOf(pod: string): DiskMirror {
-    let tables = this.disks.get(pod);
-    if (tables === undefined) {
-      tables = { rows: new Map(), hints: new Map() };
-      this.disks.set(pod, tables);
-    }
-    return tables;
+    return this.disks.getOrInsertComputed(pod, () => ({ rows: new Map(), hints: new Map() }));
   }
 
   rowOf(pod: string, key: Uint8Array): StoredEntry | undefined {

@@ -357,9 +357,7 @@ export class Story {
     // Drawn for every write, so that the seed's other draws do not depend on when an issuer is replaced.
     const random = new Prng(world.random.id(16).charCodeAt(0) + 256 * this.numbers.size);
     const boot = `${via}/${world.deathsOf(via)}`;
-    const numbers = this.numbers.get(boot) ?? new WriteNumbers((bytes) => random.id(bytes));
-    this.numbers.set(boot, numbers);
-    return numbers;
+    return this.numbers.getOrInsertComputed(boot, () => new WriteNumbers((bytes) => random.id(bytes)));
   }
 
   /** Derives a write id from two hashes: one of the idempotency key and one of the content (rule 2). */

@@ -145,14 +145,18 @@ describe('readiness at startup', () => {
 });
 
 describe('heartbeats', () => {
-  it.each([undefined, 0b11_1111])('a coordinator with the capabilities %s raises one alarm, and gets no ack', (capabilities) => {
-    const net = new Net();
-    const a = net.start('a');
-    for (let i = 0; i < 2; i++) expect(net.fromCoordinator(a, { ...coordinatorHeartbeat(0), capabilities })).toEqual([]);
-    expect(net.logs.filter(({ level }) => level === 'alarm')).toMatchObject([
-      { event: 'peer_too_old', fields: { reason: expect.stringContaining('Upgrade') } },
-    ]);
-  });
+  it.each([undefined, 0b11_1111])(
+    'a coordinator with the capabilities %s raises one alarm, and gets no ack',
+    (capabilities) => {
+      const net = new Net();
+      const a = net.start('a');
+      for (let i = 0; i < 2; i++)
+        expect(net.fromCoordinator(a, { ...coordinatorHeartbeat(0), capabilities })).toEqual([]);
+      expect(net.logs.filter(({ level }) => level === 'alarm')).toMatchObject([
+        { event: 'peer_too_old', fields: { reason: expect.stringContaining('Upgrade') } },
+      ]);
+    },
+  );
 
   it('a node acknowledges a heartbeat at any time, with both clocks and its status report', () => {
     const net = new Net();

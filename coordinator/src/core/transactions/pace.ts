@@ -48,8 +48,7 @@ export class TenantPaces {
 
   *using<T>({ caller, bucket }: Tenant, flow: (pace: QueuePace) => Flow<T>): Flow<T> {
     const name = `${bucket}/${caller}`;
-    const tenant = this.tenants.get(name) ?? { pace: new QueuePace(), users: 0 };
-    this.tenants.set(name, tenant);
+    const tenant = this.tenants.getOrInsertComputed(name, () => ({ pace: new QueuePace(), users: 0 }));
     tenant.users++;
     try {
       return yield* flow(tenant.pace);

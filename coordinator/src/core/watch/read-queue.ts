@@ -60,8 +60,7 @@ export class ReadQueue implements Task {
   }
 
   read(name: string, key: FullKey, caller: KeyCaller): void {
-    const queued = this.keys.get(name) ?? { name, key, waiting: [], isRunning: false };
-    this.keys.set(name, queued);
+    const queued = this.keys.getOrInsertComputed(name, () => ({ name, key, waiting: [], isRunning: false }));
     queued.waiting.push(caller);
     if (!queued.isRunning) this.pools[caller.pool].ready.add(queued);
     this.scheduler.wake(this);

@@ -105,11 +105,13 @@ export class UnreadKeys {
 
   /** Adds a key that a node has reported, or without a node one that must be read in any case. */
   add(name: string, node?: string, since = ORIGIN, digest = NO_DIGEST, lateMs = -Infinity): void {
-    let entry = this.entries.get(name);
-    if (entry === undefined) {
-      entry = { name, inRead: undefined, waiting: new Map(), failures: 0, retryMs: 0 };
-      this.entries.set(name, entry);
-    }
+    const entry = this.entries.getOrInsertComputed(name, () => ({
+      name,
+      inRead: undefined,
+      waiting: new Map(),
+      failures: 0,
+      retryMs: 0,
+    }));
     entry.waiting.set(node, { since, lateMs, ...entry.waiting.get(node), digest });
     this.backingOff.delete(entry);
     if (entry.inRead === undefined) this.ready.add(entry);

@@ -22,9 +22,7 @@ export class Machines extends Story {
       vnodes: 64,
       requestsMax: 2_000,
       hardware: (pod) => {
-        const own = hardware.get(pod) ?? { ...usual };
-        hardware.set(pod, own);
-        return own;
+        return hardware.getOrInsertComputed(pod, () => ({ ...usual }));
       },
       ...options,
     });

@@ -93,9 +93,7 @@ export class AtomicClients {
 
   private sessionOf({ writer, atomicKey }: AtomicStep): Session {
     const id = `${writer}/${atomicKey}`;
-    const session = this.sessions.get(id) ?? { etag: undefined, sequence: 0, isWriting: false };
-    this.sessions.set(id, session);
-    return session;
+    return this.sessions.getOrInsertComputed(id, () => ({ etag: undefined, sequence: 0, isWriting: false }));
   }
 
   private coordinator(index: number): string {

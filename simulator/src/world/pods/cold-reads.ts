@@ -12,8 +12,7 @@ export function coldReads(load: (done: () => void) => void): Prefetch {
     isActive: true,
     admit: (request, release) => {
       const key = isListRequest(request) ? '' : latin1(request.key);
-      const waiting = byKey.get(key) ?? [];
-      byKey.set(key, waiting);
+      const waiting = byKey.getOrInsertComputed(key, () => []);
       if (waiting.push(release) === 1) load(() => releaseKey(key));
       return true;
     },

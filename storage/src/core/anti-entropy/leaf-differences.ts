@@ -20,11 +20,10 @@ export class LeafDifferences {
   isLasting(peer: string, { vnode, index }: Range, ours: string, theirs: string): boolean {
     const key = `${peer} ${vnode}`;
     const last = this.last.get(key);
-    const current = this.current.get(key) ?? {
+    const current = this.current.getOrInsertComputed(key, () => ({
       xors: new Int32Array(LEAVES),
       streaks: new Uint8Array(LEAVES),
-    };
-    this.current.set(key, current);
+    }));
     let xor = 0;
     for (let i = 0; i < 4; i++) xor = (xor << 8) | (ours.charCodeAt(i) ^ theirs.charCodeAt(i));
     current.xors[index] = xor;

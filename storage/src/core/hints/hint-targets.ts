@@ -13,12 +13,7 @@ export class HintTargets {
   }
 
   readonly of = (address: HintAddress): readonly string[] => {
-    let nodes = this.known.get(address);
-    if (nodes === undefined) {
-      nodes = this.find(address);
-      this.known.set(address, nodes);
-    }
-    return nodes;
+    return this.known.getOrInsertComputed(address, () => this.find(address));
   };
 
   private find(address: HintAddress): readonly string[] {

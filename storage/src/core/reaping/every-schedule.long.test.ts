@@ -61,12 +61,7 @@ class States {
   }
 
   private memoize(cacheKey: string, make: () => KeyState): number {
-    let number = this.known.get(cacheKey);
-    if (number === undefined) {
-      number = this.numberOf(make());
-      this.known.set(cacheKey, number);
-    }
-    return number;
+    return this.known.getOrInsertComputed(cacheKey, () => this.numberOf(make()));
   }
 }
 

@@ -181,11 +181,7 @@ export class BucketCounts {
   }
 
   private slotOf(count: Count, end: number): Amount {
-    let ending = this.slots.get(end);
-    if (ending === undefined) {
-      ending = new Map<Count, Amount>();
-      this.slots.set(end, ending);
-    }
+    const ending = this.slots.getOrInsertComputed(end, () => new Map<Count, Amount>());
     let slot = ending.get(count);
     if (slot === undefined) {
       slot = { keys: 0, bytes: 0 };
