@@ -106,7 +106,7 @@ function expiryOf(headers: TransportResponse['headers']): Expiry {
 
 /** A proxy that compresses a response marks its `ETag` as weak or appends the encoding, and that tag would never match. */
 export function etagOf(headers: TransportResponse['headers']): string | undefined {
-  return headers['circlet-etag'];
+  return headers['circlet-etag'] ?? headers['etag'];
 }
 
 function revisionOf(text: string | undefined): Pick<WriteResult, 'revision'> | undefined {

@@ -39,17 +39,16 @@ test('a node that makes no progress has no ETA', () => {
   expect(progress.at(1_000, move(500, MIB))).toMatchObject([{ bytesPerSecond: 0, etaMs: undefined }]);
 });
 
-test('the move table shows the awaited nodes, the full disks and the remaining vnodes', () => {
+test("the move table shows the coordinator's advice and the remaining vnodes", () => {
   const progress = new FillProgress();
   progress.at(0, move(1_000, 0));
-  const status = move(250, 30 * MIB, ['n2']);
+  const status = { ...move(250, 30 * MIB, ['n2']), advice: ['waiting for n2'] };
   expect(fillTable(status, progress.at(10_000, status))).toBe(
     [
       'epoch 8  filling',
       'NAME  STATUS    DONE/OF    %     BYTES       RATE  ETA',
       'n4    alive   750/1,000  75%  30.0 MiB  3.0 MiB/s    -',
-      'waiting for n2: start or replace the nodes that are down, or cancel the change',
-      'disk full on n4: the move continues once there is space',
+      'waiting for n2',
       '1,200 more vnodes follow when these are done',
       '',
     ].join('\n'),

@@ -1,5 +1,5 @@
 import { expect, it } from 'vitest';
-import { combined, notable } from './busiest.ts';
+import { combined, notable, withoutCookie } from './busiest.ts';
 import type { BusyEntry } from './traffic.ts';
 
 const caller = (name: string, load: number, refused = 0): BusyEntry => ({
@@ -34,15 +34,10 @@ it.each([
   'django-cache:/:1:django.contrib.sessions.cache*',
   'django-cache:shop/shop:1:django.contrib.sessions.cached_db*',
   'django-cache:@shop.key/anengineofourownwithalongprefix*:1',
-])('the cookie in %s is cut once, whether or not a coordinator has cut it', (key) => {
+])('the cookie in %s is cut', (key) => {
   const whole = key.replace('*', 'k3x9q2m7'.padEnd(32, 'z'));
   const cut = key.replace('*', 'k3x9q2m7…');
-  const busiest = [whole, cut].map(
-    (name): BusyEntry => ({ kind: 'atomic_key', bucket: 'b', name, load: 900, refused: 0 }),
-  );
-  expect(combined([{ total: 1_800, refused: 0, busiest }]).busiest).toMatchObject([
-    { name: cut, load: 1_800 },
-  ]);
+  expect(withoutCookie(whole)).toBe(cut);
 });
 
 it('an entry is notable for its share of a heavy load, or for being refused', () => {

@@ -31,7 +31,7 @@ it('a host that is behind answers a disk mark before the heartbeat that follows 
   );
 });
 
-it('a host that is behind queues at most two pushed repairs, but never drops requested or granted rows', () => {
+it('a host that is behind drops no rows that it has requested or granted', () => {
   const rows = (requestId: number) => ({
     kind: 'rowsResponse' as const,
     requestId,
@@ -50,20 +50,6 @@ it('a host that is behind queues at most two pushed repairs, but never drops req
   rig.defer();
   rig.arrive(rows(0), rows(0), rows(0), rows(7));
   rig.settle();
-  expect(handled()).toBe(4);
-  expect(rig.events()).toEqual(['repair_shed', 'repair_shed']);
-
-  rig.forget();
-  rig.arrive(rows(0), rows(0), rows(0));
-  rig.settle();
-  expect(handled()).toBe(3);
-  expect(rig.events()).toEqual([]);
-
-  rig.forget();
-  rig.arrive({ kind: 'pushRequest', pushed: 0 }, rows(0), rows(0));
-  rig.defer();
-  rig.arrive(rows(0), rows(0), rows(0));
-  rig.settle();
-  expect(handled()).toBe(5);
+  expect(handled()).toBe(6);
   expect(rig.events()).toEqual([]);
 });

@@ -2,7 +2,7 @@
  * The wire protocol's version, the first byte of every frame. `version.test.ts` pins a hash of all schemas
  * and fails when one changes. A process refuses frames of any other version, so a new number forces clusters
  * to stop for the upgrade. Add a field (`tail.ts`) or a message instead, which older releases skip;
- * `releases.test.ts` enforces this.
+ * `released-readers.long.test.ts` enforces this.
  *
  * 1  replica requests, heartbeats, hints, SWIM, founding, topology
  * 2  anti-entropy, Paxos, refills

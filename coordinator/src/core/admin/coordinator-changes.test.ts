@@ -47,8 +47,11 @@ function receive(name: string, message: Message): void {
 }
 
 function ackHeartbeat(name: string, writable = true): void {
-  const reaping = { waitsFor: writable ? 'nothing' : 'space', dead: 0 } as const;
-  receive(name, { kind: 'heartbeatAck', ...nodeReport({ sentMs: nowMs, monoMs: 5_000, writable, reaping }) });
+  receive(name, {
+    kind: 'heartbeatAck',
+    ...nodeReport({ sentMs: nowMs, monoMs: 5_000, writable }),
+    canCommit: writable,
+  });
 }
 
 function requestChange(): void {

@@ -108,6 +108,7 @@ describe('GET /v1/cluster/nodes', () => {
     expect(stats['node-1']).toEqual({
       name: 'node-1',
       id: '0'.repeat(32),
+      intents: { keys: 0, oldestAgeMs: 0 },
       zone: 'zone-0',
       state: 'active',
       status: 'alive',
