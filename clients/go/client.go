@@ -127,7 +127,7 @@ func (c *Client) token(ctx context.Context) (string, error) {
 // tokenIn returns the last token while the file is empty, as `COMMAND > FILE` leaves it for a moment.
 func (c *Client) tokenIn(file string) (string, error) {
 	content, err := os.ReadFile(file)
-	if unreadable := (*os.PathError)(nil); errors.As(err, &unreadable) {
+	if unreadable, ok := errors.AsType[*os.PathError](err); ok {
 		unreadable.Path = "$CIRCLET_TOKEN_FILE" // It may hold the token itself by mistake.
 	}
 	if token := strings.TrimSpace(string(content)); token != "" {
@@ -153,11 +153,12 @@ type request struct {
 }
 
 func (r request) path() string {
-	path := "/v1/" + r.route
+	var path strings.Builder
+	path.WriteString("/v1/" + r.route)
 	for _, name := range r.names {
-		path += "/" + url.PathEscape(name)
+		path.WriteString("/" + url.PathEscape(name))
 	}
-	return cmp.Or(r.target, path)
+	return cmp.Or(r.target, path.String())
 }
 
 // withJSON gives the request a body with one member.
@@ -245,7 +246,7 @@ func (c *Client) attempt(ctx context.Context, r request, read func(*http.Respons
 		}
 		return err
 	}
-	if withKey := new(url.Error); errors.As(err, &withKey) {
+	if withKey, ok := errors.AsType[*url.Error](err); ok {
 		err = withKey.Err
 	}
 	failure := transient("unreachable", fmt.Errorf("%s: %w", out.URL.Host, err))

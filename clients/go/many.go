@@ -44,9 +44,8 @@ func (k *keys[T]) GetMany(ctx context.Context, keys []string) (map[string]T, err
 		states, batchErr := k.readBatch(ctx, batch)
 		for _, key := range batch {
 			readers <- struct{}{}
-			running.Add(1)
-			go func() {
-				defer func() { <-readers; running.Done() }()
+			running.Go(func() {
+				defer func() { <-readers }()
 				s, err := states[key], batchErr
 				if err == nil && (s.Status == 0 || s.SiblingsOmitted > 0) {
 					s, err = k.readWhole(ctx, key)
@@ -62,7 +61,7 @@ func (k *keys[T]) GetMany(ctx context.Context, keys []string) (map[string]T, err
 				} else if !errors.Is(err, ErrNotFound) {
 					failures[key] = err
 				}
-			}()
+			})
 		}
 	}
 	running.Wait()
@@ -72,7 +71,7 @@ func (k *keys[T]) GetMany(ctx context.Context, keys []string) (map[string]T, err
 	return values, nil
 }
 
-// get is an operation of a batch. A coordinator of 0.4.0 or earlier refuses one with Atomic, and single gets follow.
+// get is an operation of a batch.
 type get struct {
 	Op     string `json:"op"`
 	Bucket string `json:"bucket"`
@@ -179,11 +178,10 @@ func writeEach(ctx context.Context, keys []string, write func(context.Context, s
 	var running sync.WaitGroup
 	for i, key := range keys {
 		slots <- struct{}{}
-		running.Add(1)
-		go func() {
-			defer func() { <-slots; running.Done() }()
+		running.Go(func() {
+			defer func() { <-slots }()
 			errs[i] = write(ctx, key)
-		}()
+		})
 	}
 	running.Wait()
 	failures := map[string]error{}

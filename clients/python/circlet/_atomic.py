@@ -2,7 +2,7 @@ from collections.abc import AsyncGenerator, Callable, Iterable, Mapping
 from contextlib import AbstractAsyncContextManager
 from dataclasses import replace
 from time import monotonic
-from typing import cast
+from typing import Any, cast
 
 import httpx
 
@@ -25,10 +25,10 @@ from ._keys import (
 from ._lease import Lock, lock_path
 from ._lock import Mutex
 from ._patch import Operation, Patched, explain_missing_value, increment_of, refuse_idle_ttl
-from ._values import META, Entry, V, labels_of, revision_of, ttl_of
+from ._values import META, Entry, labels_of, revision_of, ttl_of
 
 
-class AsyncAtomic(_Keys[V]):
+class AsyncAtomic[V = Any](_Keys[V]):
     """Atomic keys, which have one value and need a majority of their owners."""
 
     _kind = "atomic"
@@ -227,7 +227,7 @@ class AsyncAtomic(_Keys[V]):
             await self._send(Request("GET", lock_path(self._bucket, key)), self._http.end(deadline))
         )
 
-    def watch_holder(self, key: str) -> AsyncGenerator[Holder | None, None]:
+    def watch_holder(self, key: str) -> AsyncGenerator[Holder | None]:
         """Yields what `holder` returns, now and whenever that changes."""
         return watch_holder(self._http, lock_path(self._bucket, key))
 
@@ -250,7 +250,7 @@ class AsyncAtomic(_Keys[V]):
             return None
 
 
-class SecretKeys(AsyncAtomic[V]):
+class SecretKeys[V = Any](AsyncAtomic[V]):
     """Keeps keys out of URLs, which proxies log. It has only what Django's cache needs, and no metadata."""
 
     def _request(
@@ -259,7 +259,9 @@ class SecretKeys(AsyncAtomic[V]):
         return replace(super()._request(method, key, headers, body), secret=(self._bucket, key))
 
 
-def _written(value: V, request: Request, response: httpx.Response, ttl: Ttl, old: Entry | None) -> Entry[V]:
+def _written[V](
+    value: V, request: Request, response: httpx.Response, ttl: Ttl, old: Entry | None
+) -> Entry[V]:
     labels = {name: text for name, text in request.headers.items() if name.startswith((META, "Content-Type"))}
     # The response to a put does not tell the expiry.
     kept = old.ttl if old else None

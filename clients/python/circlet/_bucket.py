@@ -1,14 +1,14 @@
 from collections.abc import Callable
 from dataclasses import replace
-from typing import cast
+from typing import Any, cast
 
 from ._errors import CircletError
 from ._http import Request
 from ._keys import UNCHANGED, Ttl, Unchanged, _Keys, changed, headers_of
-from ._values import Entry, State, V, state_of
+from ._values import Entry, State, state_of
 
 
-class AsyncBucket(_Keys[V]):
+class AsyncBucket[V = Any](_Keys[V]):
     """Ordinary keys, which keep concurrent writes as siblings."""
 
     _kind = "kv"

@@ -1,7 +1,7 @@
 import re
 from collections.abc import Awaitable, Callable, Iterable, Mapping, Sequence
 from dataclasses import dataclass
-from typing import Any, Literal, Self, TypedDict, TypeVar, Unpack
+from typing import Any, Literal, Self, TypedDict, Unpack
 from urllib.parse import parse_qs
 
 from ._atomic import AsyncAtomic
@@ -11,9 +11,8 @@ from ._http import Http, Options, Request
 from ._transact import AsyncAttempt, transact
 from ._transaction import AsyncTransaction, Handle, keys_of, name_of, snapshot
 from ._transaction_plan import Plan
-from ._values import Codec, Entry, Format, Merge, V, Values
+from ._values import Codec, Entry, Format, Merge, Values
 
-T = TypeVar("T")
 Replicas = int | Literal["one", "quorum", "all"]
 
 
@@ -38,7 +37,7 @@ class AsyncCirclet:
     def __init__(self, url: str | Sequence[str] | None = None, **options: Unpack[Options]) -> None:
         self._http = Http(url, **options)
 
-    def bucket(
+    def bucket[V = Any](
         self,
         name: str,
         *,
@@ -52,7 +51,9 @@ class AsyncCirclet:
             raise TypeError(f"bucket() got an unexpected keyword argument {unknown!r}")
         return AsyncBucket(self._http, name, Values(format, codec, merge), **quorum)
 
-    def atomic(self, name: str, *, format: Format = "json", codec: Codec[V] | None = None) -> AsyncAtomic[V]:
+    def atomic[V = Any](
+        self, name: str, *, format: Format = "json", codec: Codec[V] | None = None
+    ) -> AsyncAtomic[V]:
         """Returns a bucket's atomic keys."""
         return AsyncAtomic(self._http, name, Values(format, codec))
 
@@ -60,14 +61,14 @@ class AsyncCirclet:
         """Returns an empty transaction, whose steps change up to 64 atomic keys at one moment, or none."""
         return AsyncTransaction(self._http, Plan())
 
-    async def transact(
+    async def transact[T](
         self, work: Callable[[AsyncAttempt], Awaitable[T]], *, deadline: float | None = None
     ) -> T:
         """Commits the steps of `work`, which runs again if a key that it has read has changed."""
         return await transact(self._http, work, self._http.end(deadline))
 
     async def snapshot(
-        self, keys: Iterable[tuple["Handle[Any]", str]], *, deadline: float | None = None
+        self, keys: Iterable[tuple[Handle[Any], str]], *, deadline: float | None = None
     ) -> list[Entry | None]:
         """Reads up to 64 atomic keys at one moment."""
         pairs = [(keys_of(self._http, bucket), key) for bucket, key in keys]

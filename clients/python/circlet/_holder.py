@@ -21,7 +21,7 @@ def holder_of(response: httpx.Response) -> Holder | None:
     return None
 
 
-async def watch_holder(http: Http, path: str) -> AsyncGenerator[Holder | None, None]:
+async def watch_holder(http: Http, path: str) -> AsyncGenerator[Holder | None]:
     closings, failures = http.closings, 0
     # The first request fails as a read does, so that a wrong URL does not go unnoticed.
     known = await http.send(Request("GET", path), http.end(None), persists=True)

@@ -5,7 +5,6 @@ from datetime import datetime
 from typing import Any, Literal, NotRequired, TypedDict, cast
 
 from ._errors import CircletError
-from ._extras import Extra, WithExtras, extra
 from ._values import Revision, expiry_of
 
 
@@ -63,15 +62,16 @@ def explain_missing_value(error: CircletError) -> None:
 
 
 @dataclass(frozen=True)
-class Patched(WithExtras):
+class Patched:
     etag: str
     ttl: int | None
     """The seconds left, or None if the value never expires."""
     counter: int | None
     """The result of the first increment."""
     _: KW_ONLY
-    revision: Extra[Revision | None] = extra()
-    _expires: Extra[str | None] = extra()
+    revision: Revision | None = None
+    _expires: str | None = None
+    """In ISO 8601, so that the fields are JSON."""
 
     @property
     def expires_at(self) -> datetime | None:

@@ -61,7 +61,7 @@ class Process:
 # The pid reveals a fork by C code, which runs no hooks. The hooks cover a pid that the system has reused.
 _processes: dict[int, Process] = {}
 _inherited: dict[int, Name] = {}
-_lenders: "dict[int, tuple[threading.RLock, list[Name]]]" = {}
+_lenders: dict[int, tuple[threading.RLock, list[Name]]] = {}
 _forking = threading.local()
 
 

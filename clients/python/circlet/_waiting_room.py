@@ -26,7 +26,7 @@ class Line:
     """A client's calls for one lock, in order of arrival."""
 
     path: str
-    tickets: list["Ticket"] = field(default_factory=list)
+    tickets: list[Ticket] = field(default_factory=list)
     slots: int = 0
     """So many of its first calls have a slot."""
     tried: int = 0

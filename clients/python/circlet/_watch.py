@@ -3,15 +3,14 @@ from collections.abc import AsyncGenerator, Awaitable, Callable
 from contextlib import aclosing
 from dataclasses import KW_ONLY, dataclass
 from time import monotonic
-from typing import Any, Generic, Literal
+from typing import Any, Literal
 
 import httpx
 
 from ._errors import ATTEMPTS, CircletError, problem_error
-from ._extras import Extra, WithExtras, extra
 from ._http import ATTEMPT_SECONDS, Http, Request, backoff, has_time, log, read_response
 from ._process import process
-from ._values import Entry, State, V, siblings_of
+from ._values import Entry, State, siblings_of
 
 SILENCE_SECONDS = 12  # A coordinator sends a heartbeat every five.
 Event = tuple[str, str | None, dict[str, Any]]
@@ -19,14 +18,14 @@ Event = tuple[str, str | None, dict[str, Any]]
 
 
 @dataclass(frozen=True)
-class Change(WithExtras, Generic[V]):
+class Change[V = Any]:
     type: Literal["set", "delete", "error"]
     key: str
     value: V | Any = None
     """None unless the type is "set"."""
     error: CircletError | None = None
     _: KW_ONLY
-    entry: Extra[Entry[V] | None] = extra()
+    entry: Entry[V] | None = None
     """What `get_entry` would return. None unless the type is "set"."""
 
     @property
@@ -36,7 +35,7 @@ class Change(WithExtras, Generic[V]):
 
 async def _events(
     http: Http, request: Request, opening: float, stall_timeout: float
-) -> AsyncGenerator[Event, None]:
+) -> AsyncGenerator[Event]:
     """Yields the events of one stream, and raises when it ends or makes no progress."""
     async with http.attempt(request, opening) as (response, chunks):
         if not response.headers.get("content-type", "").startswith("text/event-stream"):
@@ -76,7 +75,7 @@ async def watch(
     on_status: Callable[[bool], object],
     cursor: str | None,
     on_cursor: Callable[[str | None], object],
-) -> AsyncGenerator[Change, None]:
+) -> AsyncGenerator[Change]:
     known: dict[str, object] = {}  # The version of each live key.
     expiring: set[str] = set()
     unconfirmed: set[str] = set()  # The known keys that a reset has not sent yet.

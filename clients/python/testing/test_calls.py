@@ -94,36 +94,7 @@ class Calls(WithBucket):
         self.assertEqual(patched.expires_at, entry.expires_at)
         for result in (patched, entry, next(iter(self.keys.watch("k")))):
             self.assertIsInstance(json.loads(json.dumps(dataclasses.asdict(result))), dict)
-
-    def test_a_subclass_of_a_result_can_have_its_own_post_init(self) -> None:
-        seen: list[object] = []
-
-        def extend(*bases: type, fields: Any = (), **methods: object) -> Any:
-            return dataclasses.make_dataclass("Mine", fields, bases=bases, namespace=methods, frozen=True)
-
-        def note(entry: Any) -> None:
-            seen.append(entry.revision)
-
-        def call_bases(entry: Any) -> None:
-            plain.__post_init__(entry)
-            cast(Any, super(plain, entry)).__post_init__()
-
-        plain, mixin = extend(circlet.Entry, __post_init__=note), type("Mixin", (), {"__post_init__": note})
-        own = [("own", dataclasses.InitVar[int], 7)]
-        for subclass in (
-            plain,
-            extend(plain),
-            extend(plain, __post_init__=call_bases),
-            extend(mixin, circlet.Entry),
-            extend(circlet.Entry, mixin),
-            extend(circlet.Entry, fields=own, __post_init__=lambda _, own: seen.append(own)),
-            extend(circlet.Entry, __post_init__=lambda _, *extras: seen.append(extras[0])),
-        ):
-            seen.clear()
-            entry = subclass(1, None, None, {}, revision=7)
-            self.assertEqual(seen, [7])
-            self.assertEqual(dataclasses.replace(entry, value=2).revision, 7)
-            self.assertEqual(list(vars(entry)), ["value", "etag", "ttl", "_headers"])
+        self.assertEqual(dataclasses.asdict(entry)["revision"], entry.revision)
 
     def test_a_string_that_is_not_one_etag_is_no_condition(self) -> None:
         entry = self.keys.put_if("k", None, "old")

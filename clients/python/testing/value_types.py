@@ -25,9 +25,9 @@ def of_both_kinds(keys: Atomic[int] | Bucket[int]) -> None:
     assert_type(keys.get("k", "none"), int | str)
     assert_type(keys.get_entry("k"), Entry[int] | None)
     assert_type(keys.get_many(["k"]), dict[str, int])
-    assert_type(keys.items(), Generator[tuple[str, int], None, None])
-    assert_type(keys.entries(), Generator[tuple[str, Entry[int]], None, None])
-    assert_type(keys.watch(), Generator[Change[int], None, None])
+    assert_type(keys.items(), Generator[tuple[str, int]])
+    assert_type(keys.entries(), Generator[tuple[str, Entry[int]]])
+    assert_type(keys.watch(), Generator[Change[int]])
     assert_type(keys.update("k", lambda count: assert_type(count, int) + 1, default=0), int)
     keys.set(key="k", value=1, ttl=60)
     keys.set("k", "wrong")  # type: ignore[arg-type]
