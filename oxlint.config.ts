@@ -156,7 +156,10 @@ export default defineConfig({
     'typescript/consistent-type-imports': 'error',
     'no-console': 'error',
     'import/no-cycle': 'error',
-    'import/no-unassigned-import': ['error', { allow: ['**/*.css', 'reflect-metadata'] }],
+    'import/no-unassigned-import': [
+      'error',
+      { allow: ['**/*.css', '**/require-node.mjs', 'reflect-metadata'] },
+    ],
     eqeqeq: 'error',
     'no-underscore-dangle': 'off',
     'typescript/no-unsafe-type-assertion': 'off',

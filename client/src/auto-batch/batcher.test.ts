@@ -405,19 +405,19 @@ describe('failures', () => {
     expect(error).toMatchObject({ code: 'history_full', outcome: 'none', retryAfterMs: 60_000 });
   });
 
-  it.each([
-    ...[302, 308, 403, 404, 405, 413].map(
-      (status) => [`a proxy's ${status}`, forBatches(() => reply(status, ''))] as const,
-    ),
-  ])('after %s, calls go alone for a minute, with one warning', async (_name, script) => {
-    const { keys, sent, warn } = setUp(script, { retry: false });
-    for (const afterMs of [0, 59_999, 1]) {
-      vi.advanceTimersByTime(afterMs);
-      await Promise.all([keys.set('a', 1), keys.get('b')]);
-    }
-    expect(sent.map(isBatch)).toEqual([true, false, false, false, false, true, false, false]);
-    expect(warn.mock.calls).toEqual([[expect.stringContaining('POST /v1/batch')]]);
-  });
+  it.each([302, 308, 403, 404, 405, 413])(
+    "after a proxy's %i, calls go alone for a minute, with one warning",
+    async (status) => {
+      const script = forBatches(() => reply(status, ''));
+      const { keys, sent, warn } = setUp(script, { retry: false });
+      for (const afterMs of [0, 59_999, 1]) {
+        vi.advanceTimersByTime(afterMs);
+        await Promise.all([keys.set('a', 1), keys.get('b')]);
+      }
+      expect(sent.map(isBatch)).toEqual([true, false, false, false, false, true, false, false]);
+      expect(warn.mock.calls).toEqual([[expect.stringContaining('POST /v1/batch')]]);
+    },
+  );
 
   it('a write that a refused batch has carried is not in doubt while it waits to go alone', async () => {
     const { keys } = setUp((request) => (isBatch(request) ? reply(404, '') : gate().script(request)), {

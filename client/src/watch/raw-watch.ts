@@ -1,4 +1,4 @@
-import { asCircletError, CircletError, invalidParameter } from '../errors.ts';
+import { asCircletError, type CircletError, invalidParameter } from '../errors.ts';
 import { isTransient, pauseMsAfter } from '../final-refusal.ts';
 import { bucketPath, checkName } from '../names.ts';
 import { queryOf } from '../query.ts';
