@@ -7,8 +7,7 @@ import { Remarks } from '../report/remarks.ts';
 /** Decodes as from a pipe that delivers one byte at a time. */
 async function trickle(bytes: Buffer, into: Buffer[] = []): Promise<string> {
   const pipe = Readable.from([...bytes].map((byte) => Buffer.of(byte)));
-  for await (const text of decode(pipe, { encoding: undefined, judge: 'early' }, new Remarks()))
-    into.push(text);
+  for await (const text of decode(pipe, undefined, new Remarks())) into.push(text);
   return Buffer.concat(into).toString();
 }
 
@@ -28,7 +27,11 @@ test('a pipe in another encoding is refused before the end of the first invalid 
   await expect(trickle(Buffer.from('id\n1\nZü\n2\n', 'latin1'), passed)).rejects.toThrow(
     /line 3 .*--encoding/,
   );
-  expect(Buffer.concat(passed).toString('latin1')).toBe('id\n1\nZü');
+  expect(Buffer.concat(passed).toString()).toBe('id\n1\nZ');
+});
+
+test('the line of an invalid byte is right wherever the chunks end', async () => {
+  await expect(trickle(Buffer.from('id\r\n1\r\n\r\nZü\r\n', 'latin1'))).rejects.toThrow('line 4 ');
 });
 
 test('gzip from a pipe that is truncated anywhere is an error', async () => {

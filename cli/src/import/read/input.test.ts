@@ -210,9 +210,12 @@ test('windows-1252 has the euro sign and curly quotes where Latin-1 has control 
   expect(records).toEqual(['1=€ “Zürich”']);
 });
 
-test('a corrupt record fails alone in a file that is mostly UTF-8, or with --encoding utf-8', async () => {
+test('a corrupt record fails alone only if a byte order mark or --encoding says that the file is UTF-8', async () => {
   const damaged = (text: string): Buffer => Buffer.concat([Buffer.from(text), latin1('3,\u00FF\n')]);
-  expect((await read('a.csv', damaged('id,n\n1,é\n2,é\n'), '--value', 'n')).records).toEqual([
+  await expect(read('a.csv', damaged('id,n\n1,é\n2,é\n'), '--value', 'n')).rejects.toThrow(
+    /line 4 .*--encoding/,
+  );
+  expect((await read('a.csv', damaged('\uFEFFid,n\n1,é\n2,é\n'), '--value', 'n')).records).toEqual([
     '1=é',
     '2=é',
     'line 4: not valid UTF-8',

@@ -101,9 +101,9 @@ async function* chunksOf(
   try {
     const isFile = source.totalBytes !== undefined;
     // A first pass finds a wrong encoding or truncated gzip data before any record is stored.
-    if (isFile) await drain(decode(source.bytes(halted), { encoding, judge: 'late' }, new Remarks()));
+    if (isFile) await drain(decode(source.bytes(halted), encoding, new Remarks()));
     let bytesBefore = 0;
-    for await (const text of decode(counted(), { encoding, judge: isFile ? 'never' : 'early' }, remarks)) {
+    for await (const text of decode(counted(), encoding, remarks)) {
       const bytesAfter = position;
       yield { records: reader.push(text), bytesBefore, bytesAfter };
       bytesBefore = bytesAfter;
