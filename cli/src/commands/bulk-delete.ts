@@ -1,6 +1,6 @@
 import { CircletError, type KeyPage, type RawClient } from '@circlet/client/index.ts';
 import { pagesOf } from '@circlet/client/list-keys.ts';
-import { type AtomicOption, lacksAtomicRoutes, mayHaveAtomicKeys } from '../support/atomic-option.ts';
+import { type AtomicOption, mayHaveAtomicKeys } from '../support/atomic-option.ts';
 import { deleteAtomicKeys, deleteKeys } from '../support/delete-keys.ts';
 import { EXIT, type ExitCode } from '../output/exit-codes.ts';
 import { explain, explaining, exitOf, reasonOf, traceOf } from '../output/failure.ts';
@@ -51,7 +51,10 @@ class BulkDelete {
     this.#bucket = bucket;
     this.#options = options;
     // One replica may have missed a write, and its key would then survive.
-    this.#client = clientFrom({ ...options, r: options.r ?? 'quorum' });
+    this.#client = clientFrom(
+      { ...options, r: options.r ?? 'quorum' },
+      { autoBatch: options.atomic === true },
+    );
     this.#reader = new PageReader(this.#client, options);
   }
 
@@ -82,8 +85,8 @@ class BulkDelete {
           return sayWarning('atomic keys remain. To delete them, run it again with --atomic.');
     } catch (error) {
       if (!(error instanceof CircletError)) throw error;
-      if (!lacksAtomicRoutes(error))
-        sayWarning(`cannot check whether atomic keys remain: ${reasonOf(error)}.`);
+
+      sayWarning(`cannot check whether atomic keys remain: ${reasonOf(error)}.`);
     }
   }
 

@@ -155,17 +155,28 @@ test('an import warns of revisions that went down, and rejects a revision that i
   expect(stderr).toContain('line 3: "revision" is not a string of digits');
 });
 
-test('a server without atomic routes is exported with a warning, and an import fails only the atomic keys', async () => {
-  await run('export', bucket, '--file', file);
+test('an export fails if a proxy hides the atomic routes', async () => {
   onAtomicRoutes(problem('not_found', { reason: 'no_route' }));
-  const { code, stdout, stderr } = await run('export', bucket);
-  expect(code).toBe(0);
-  expect(linesOf(stdout)).toHaveLength(1);
-  expect(stderr).toContain('only ordinary keys');
-  expect((await run('export', bucket, '--atomic')).code).toBe(1);
-  const result = await run('import', copy, file, '-o', 'json');
-  expect(result.code).toBe(1);
-  expect(jsonOf(result)).toMatchObject({ stored: 1, failures: { no_atomic_keys: 2 } });
+  expect(await run('export', bucket)).toMatchObject({
+    code: 1,
+    stderr: expect.stringContaining('--no-atomic'),
+  });
+});
+
+test('import and a bulk delete send atomic keys in batches', async () => {
+  const keys = Array.from({ length: 200 }, (_, i) => [`many/${i}`, i] as const);
+  const client = connect({ url: cluster.url });
+  await client.atomic(bucket).setMany(keys);
+  await run('export', bucket, '--prefix', 'many/', '--file', file);
+  for (const [left, ...command] of [
+    [200, 'import', copy, file],
+    [0, 'delete', copy, '--atomic', '--prefix', 'many/', '--yes'],
+  ] as const) {
+    proxy.seen.length = 0;
+    expect((await run(...command)).code).toBe(0);
+    expect(proxy.seen.length).toBeLessThan(40);
+    expect((await client.atomic(copy).getMany(keys.map(([key]) => key))).size).toBe(left);
+  }
 });
 
 test.each([

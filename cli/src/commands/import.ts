@@ -226,6 +226,7 @@ function importerFor(bucket: string, options: Options, errorsFile: ErrorsFile | 
     bucket,
     mode,
     isBatched,
+    atomicClient: clientFrom(options, { autoBatch: options.batch !== 1 }),
     quorum: callOptionsFrom(options),
   });
   const { restartTtls = false } = options;

@@ -6,7 +6,6 @@ import {
   type ReadResult,
   type Sibling,
 } from '@circlet/client/index.ts';
-import { lacksAtomicRoutes } from '../support/atomic-option.ts';
 import { hasFormOfLock, isHeldLock } from '../support/locks.ts';
 import { type Put, putsOf } from './read/record.ts';
 import type { Item, Send, SenderOptions, SendResult } from './sender.ts';
@@ -21,12 +20,12 @@ export const LOCKED = 'locked';
 /** How often `--replace` reads a key that others create and delete meanwhile, before it backs off. */
 const ROUNDS_MAX = 4;
 
-/** Coordinators up to 0.4.0 take no atomic keys in a batch. With the default of eight batches, this makes 64 requests at a time. */
-const REQUESTS_PER_BATCH = 8;
-
 type Options = Pick<SenderOptions, 'bucket' | 'mode' | 'target'>;
 
-/** Stores atomic keys. Only `--replace` overwrites a value, which could set a counter back, and nothing overwrites a lock. */
+/**
+ * Stores atomic keys, with a client that has `autoBatch`. Only `--replace` overwrites a value, which could set a counter back,
+ * and nothing overwrites a lock.
+ */
 export class AtomicSender {
   readonly #client: RawClient;
   readonly #options: Options;
@@ -47,17 +46,7 @@ export class AtomicSender {
       if (atomic.length === 0) return await sendOrdinary(items);
       const ordinary = items.filter((item) => !isAtomic(item));
       const ordinaryResults = ordinary.length === 0 ? [] : await sendOrdinary(ordinary);
-      const atomicResults: SendResult[] = [];
-      for (let start = 0; start < atomic.length; start += REQUESTS_PER_BATCH) {
-        const some = atomic.slice(start, start + REQUESTS_PER_BATCH);
-        const results = await Promise.all(some.map((item) => orError(this.#store(item))));
-        atomicResults.push(...results.map((result) => (lacksAtomicRoutes(result) ? noRoutes() : result)));
-        // While the cluster is unavailable, each further request would wait for its own timeout.
-        const [first] = results;
-        if (results.every((result) => result instanceof CircletError && result.retryable))
-          while (atomicResults.length < atomic.length) atomicResults.push(first as CircletError);
-        if (atomicResults.length === atomic.length) break;
-      }
+      const atomicResults = await Promise.all(atomic.map((item) => orError(this.#store(item))));
       return items.map((item) => (isAtomic(item) ? atomicResults : ordinaryResults).shift() as SendResult);
     };
   }
@@ -156,12 +145,4 @@ function exists(): CircletError {
       outcome: 'none',
     },
   );
-}
-
-/** It has no status, because a 404 would end the import of the ordinary keys too. */
-function noRoutes(): CircletError {
-  return new CircletError('it is an atomic key, and the server has no /v1/atomic; upgrade the cluster', {
-    code: 'no_atomic_keys',
-    outcome: 'none',
-  });
 }

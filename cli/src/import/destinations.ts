@@ -12,7 +12,7 @@ export interface Destination {
 }
 
 /** `bucket` takes the records that name none. */
-type Options = Omit<SenderOptions, 'target'>;
+type Options = Omit<SenderOptions, 'target'> & { readonly atomicClient: RawClient };
 
 /** The buckets that an import writes to, each with its own senders. */
 export class Destinations {
@@ -34,7 +34,7 @@ export class Destinations {
     if (destination === undefined) {
       const target = new TargetBucket(this.#client, bucket);
       const options = { ...this.#options, bucket, target };
-      const atomic = new AtomicSender(this.#client, options);
+      const atomic = new AtomicSender(options.atomicClient, options);
       destination = { bucket, target, atomic, send: atomic.beside(new Sender(this.#client, options).send) };
       this.#byBucket.set(bucket, destination);
     }

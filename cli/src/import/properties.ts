@@ -31,16 +31,7 @@ export async function checkMayRestore(
   if (lines.length === 0) return;
   const read = <T>(call: () => Promise<T>): Promise<T> =>
     explaining('check the rights of the token', withRetry(call, retryForMs));
-  const patterns = await read(() =>
-    grantedBuckets(client).then(
-      (granted) => granted('admin'),
-      (error: unknown) => {
-        // A coordinator of an earlier release cannot tell.
-        if (error instanceof CircletError && error.status === 404) return ['*'];
-        throw error;
-      },
-    ),
-  );
+  const patterns = (await read(() => grantedBuckets(client)))('admin');
   const denied = lines.filter(
     ({ bucket }) =>
       !patterns.some((each) => (each.endsWith('*') ? bucket.startsWith(each.slice(0, -1)) : each === bucket)),

@@ -45,9 +45,8 @@ export class BatchWriter {
     if (bytes < this.#refusedBytes && writes.length <= BATCH_OPERATIONS_MAX) {
       const puts = writes.map(({ key, put, idempotencyKey, context }) => {
         const { value, contentType, meta, ttlSeconds } = put;
-        // Earlier releases refuse this field, so it is sent only if it is not empty.
-        const someMeta = meta !== undefined && Object.keys(meta).length > 0 ? meta : undefined;
-        return { bucket, key, value, contentType, meta: someMeta, ttlSeconds, idempotencyKey, context };
+
+        return { bucket, key, value, contentType, meta, ttlSeconds, idempotencyKey, context };
       });
       const results = await orError(putBatch(this.#client, puts, this.#quorum));
       if (!(results instanceof CircletError)) return results;

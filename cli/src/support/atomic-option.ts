@@ -1,4 +1,3 @@
-import { CircletError } from '@circlet/client/index.ts';
 import { NAME_BYTES_MAX } from '@circlet/client/names.ts';
 import { type Command, Option } from 'commander';
 
@@ -16,9 +15,4 @@ export const ATOMIC_BUCKET_BYTES_MAX = NAME_BYTES_MAX['bucket of atomic keys'];
 
 export function mayHaveAtomicKeys(bucket: string): boolean {
   return Buffer.byteLength(bucket) <= ATOMIC_BUCKET_BYTES_MAX;
-}
-
-/** Whether a listing or write of atomic keys met an earlier release, or a proxy that passes only `/v1/kv`. */
-export function lacksAtomicRoutes(error: unknown): boolean {
-  return error instanceof CircletError && error.status === 404;
 }

@@ -2,6 +2,7 @@ import { randomUUID } from 'node:crypto';
 import type { BatchResult } from '@circlet/client/batch.ts';
 import { asCircletError } from '@circlet/client/errors.ts';
 import { type BatchOperation, CircletError, type KeyPage, type RawClient } from '@circlet/client/index.ts';
+import { BATCH_OPERATIONS_MAX } from '@circlet/client/limits.ts';
 import { pause } from '@circlet/client/transport/retry.ts';
 import { SIBLING_ROUNDS_MAX } from './client-results.ts';
 import { isInterruption, retryDelays, withRetry } from './with-retry.ts';
@@ -92,11 +93,8 @@ function isRetryable(result: BatchResult | undefined): result is CircletError {
   return result instanceof CircletError && result.retryable;
 }
 
-/** Coordinators up to 0.4.0 take no atomic keys in a batch. */
-const ATOMIC_REQUESTS_MAX = 32;
-
 /**
- * The same for atomic keys. Each delete names the ETag that the listing saw. A 412 is no error: that value is
+ * The same for atomic keys, with a client that has `autoBatch`. Each delete names the ETag that the listing saw. A 412 is no error: that value is
  * gone, and a newer one survives.
  */
 export async function deleteAtomicKeys(
@@ -120,7 +118,7 @@ export async function deleteAtomicKeys(
       if (error !== undefined) errors.set(key, error);
     }
   };
-  await Promise.all(Array.from({ length: ATOMIC_REQUESTS_MAX }, work));
+  await Promise.all(Array.from({ length: BATCH_OPERATIONS_MAX }, work));
   return errors;
 }
 

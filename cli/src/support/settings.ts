@@ -110,10 +110,10 @@ export function addAdminOption(command: Command): void {
  * Creates a client that fails over but does not retry. `withRetry` repeats whole steps instead, because
  * `--retry-for` is a time and not a number of attempts.
  */
-export function clientFrom(options: GlobalOptions & QuorumOptions): RawClient {
+export function clientFrom(options: GlobalOptions & QuorumOptions, { autoBatch = false } = {}): RawClient {
   const url = options.url ?? URL_DEFAULT;
-  // The commands limit their own concurrency.
-  const maxConnections = Number.MAX_SAFE_INTEGER;
+  // The commands limit their own concurrency, but cannot know how many of their calls go alone after all.
+  const maxConnections = autoBatch ? undefined : Number.MAX_SAFE_INTEGER;
   return connect({
     ...callOptionsFrom(options),
     url,
@@ -122,6 +122,7 @@ export function clientFrom(options: GlobalOptions & QuorumOptions): RawClient {
     // Each command chooses the idempotency keys of its writes.
     numberWrites: false,
     maxConnections,
+    autoBatch,
   }).raw;
 }
 

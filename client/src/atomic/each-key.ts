@@ -11,6 +11,7 @@ export async function forEachKey<T>(
   bucket: string,
   keys: readonly string[],
   call: (key: string) => Promise<T | undefined>,
+  inFlightMax = IN_FLIGHT_MAX,
 ): Promise<Map<string, T>> {
   const results = new Map<string, T | undefined>();
   const errors = new Map<string, CircletError>();
@@ -24,7 +25,7 @@ export async function forEachKey<T>(
       }
     }
   };
-  await Promise.all(Array.from({ length: IN_FLIGHT_MAX }, work));
+  await Promise.all(Array.from({ length: inFlightMax }, work));
   const values = new Map<string, T>();
   for (const key of keys) {
     const value = results.get(key);

@@ -262,7 +262,7 @@ export interface AtomicBucket<T> {
   getMany(keys: Iterable<string>, options?: RequestOptions): Promise<Map<string, T>>;
   /** A request for each key, not a transaction. Throws a BatchError if any key fails. */
   setMany(entries: Iterable<EntryToSet<T>>, options?: RequestOptions & TtlOptions): Promise<void>;
-  /** A request for each key, not a transaction. Throws a BatchError if any key fails. */
+  /** In batches, not a transaction. Throws a BatchError if any key fails. */
   deleteMany(keys: Iterable<string>, options?: RequestOptions): Promise<void>;
   /** Deletes every key, or those with the prefix, and returns their number. It throws at the first batch in which a key fails. */
   deleteAll(options?: Omit<DeleteAllOptions, keyof QuorumOptions>): Promise<number>;

@@ -16,6 +16,7 @@ export interface Member {
   readonly attempt: Attempt;
   readonly request: TransportRequest;
   readonly operation: Operation;
+  readonly bulk: number | undefined;
   readonly resolve: (response: TransportResponse | typeof ALONE) => void;
   readonly reject: (error: unknown) => void;
 }

@@ -38,6 +38,8 @@ export interface SendOptions extends Bounded {
   readonly onFailure?: (error: CircletError) => void;
   /** A lease depends on the request, so it has connections of its own and hedges early. */
   readonly isUrgent?: boolean;
+  /** Names one call for many keys. Its requests share batches even without `autoBatch`, but only with each other. */
+  readonly bulk?: number;
 }
 
 export interface Reply extends TransportResponse {

@@ -40,7 +40,14 @@ export const operationSchema = z
       idempotencyKey,
       sequence,
     }),
-    z.strictObject({ op: z.literal('delete'), ...key, context, idempotencyKey, sequence }),
+    z.strictObject({
+      op: z.literal('delete'),
+      ...key,
+      context,
+      idempotencyKey,
+      sequence,
+      ifMatch: tagConditions.ifMatch,
+    }),
     z.strictObject({ op: z.literal('touch'), ...key, ttlSeconds: newTtl }),
   ])
   .meta({ id: 'Operation' });

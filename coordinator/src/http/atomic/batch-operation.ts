@@ -36,15 +36,16 @@ export function reasonOfMalformed(isAtomic: boolean): string {
 export function checkKindOfKey(operation: BatchOperation): void {
   if (operation.atomic !== true) {
     if (conditionOf(operation) !== undefined)
-      throw invalidParameter('operation', 'Only a put with "atomic": true takes a condition.');
+      throw invalidParameter('operation', 'Only a write with "atomic": true takes a condition.');
   } else if (operation.op !== 'touch' && operation.context) {
-    throw invalidParameter('atomic', 'Atomic keys take no "context". To guard a put, use "ifMatch".');
+    throw invalidParameter('atomic', 'Atomic keys take no "context". To guard a write, use "ifMatch".');
   }
 }
 
 export function conditionOf(operation: BatchOperation): AtomicCondition | undefined {
-  if (operation.op !== 'put') return undefined;
-  const { ifMatch, ifNoneMatch } = operation;
+  if (operation.op === 'get' || operation.op === 'touch') return undefined;
+  const { ifMatch } = operation;
+  const ifNoneMatch = operation.op === 'put' ? operation.ifNoneMatch : undefined;
   if (ifMatch === undefined) return ifNoneMatch === undefined ? undefined : { kind: 'absent' };
   if (ifNoneMatch === undefined) return { kind: 'matches', etags: [ifMatch] };
   throw invalidParameter(

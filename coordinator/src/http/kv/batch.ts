@@ -467,7 +467,7 @@ function parseTask(index: number, input: unknown): Task {
     const fieldError = typeof field === 'string' ? `"${field}" is missing or not valid. ` : '';
     throw invalidParameter(
       reasonOfMalformed(isJsonObject(input) && input['atomic'] === true),
-      `${fieldError}An operation is {"op": "get" | "put" | "delete", "bucket", "key", "context"?}. A put needs "valueBase64" and may have "contentType", "meta", "ttlSeconds", "keepTtl" and "replace". A put or delete may have "idempotencyKey" and "sequence". A touch is {"op": "touch", "bucket", "key", "ttlSeconds"}. Any operation may have "atomic", and the put of an atomic key "ifMatch" or "ifNoneMatch". Other fields are not allowed.`,
+      `${fieldError}An operation is {"op": "get" | "put" | "delete", "bucket", "key", "context"?}. A put needs "valueBase64" and may have "contentType", "meta", "ttlSeconds", "keepTtl" and "replace". A put or delete may have "idempotencyKey" and "sequence". A touch is {"op": "touch", "bucket", "key", "ttlSeconds"}. Any operation may have "atomic", the put or delete of an atomic key "ifMatch", and its put "ifNoneMatch". Other fields are not allowed.`,
     );
   }
   const operation = parsed.data;
