@@ -212,6 +212,7 @@ describe('atomic keys', () => {
     const { near, proxy } = await setUp();
     const headers = {
       etag: 'W/"x-gzip"',
+      'circlet-etag': '"x"',
       'circlet-revision': '18446744073709551615',
       'circlet-trace-id': 't',
     };

@@ -202,7 +202,7 @@ describe('what shares a batch', () => {
       'a revision as the condition',
       ({ raw }, key) => raw.put('b', key, '', { atomic: true, ifRevision: 1n }),
     ],
-    ['a conditional delete', ({ raw }, key) => raw.delete('b', key, { atomic: true, ifMatch: '"1"' })],
+    ['a delete at a revision', ({ raw }, key) => raw.delete('b', key, { atomic: true, ifRevision: 1n })],
     ['a TTL out of range', ({ raw }, key) => raw.put('b', key, '', { ttlSeconds: 1e12 })],
     [
       'a sequence out of range',

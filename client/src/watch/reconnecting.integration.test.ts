@@ -110,7 +110,7 @@ describe('the failures of a watch', () => {
     const events = client([cutOff.url, healthy.url]).raw.watch('b');
     await events.next();
     vi.advanceTimersByTime(8_000);
-    cutOff.send(cursor('c1', false));
+    cutOff.send(cursor('c1', false, { elapsedMs: 8_000 }));
     expect(await take(events, 1)).toMatchObject([{ error: { code: 'watch_stalled' } }]);
     vi.useRealTimers();
     expect(await take(events, 1)).toMatchObject([{ type: 'reset' }]);

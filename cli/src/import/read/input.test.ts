@@ -123,7 +123,11 @@ test.each<[string, string | Buffer, RegExp, ...string[]]>([
   ['last-byte.csv', latin1('id,name\r1,Zoë'), /line 2 is not valid UTF-8/],
   ['really-utf-8.csv', CSV, /line 2 is UTF-8.*Leave out --encoding/, '--encoding', 'cp1252'],
   ['no-mark.csv', utf16(CSV), /--encoding utf-16le/],
-  ['cut-utf-16.csv', utf16(`\uFEFF${CSV}`).subarray(0, -1), /cut off in the middle of a utf-16le character/],
+  [
+    'cut-utf-16.csv',
+    utf16(`\uFEFF${CSV}`).subarray(0, -1),
+    /line 3 is cut off within a character of utf-16le/,
+  ],
   ['surrogate.csv', utf16(`\uFEFF${CSV}3,\uD800x\n`), /not valid utf-16le/],
   ['cut.csv.gz', gzipSync(MANY).subarray(0, -3), /gzip data is cut off/],
   ['damaged.csv.gz', gzipSync(CSV).fill(7, 34, 38), /gzip data is damaged/],
@@ -212,7 +216,7 @@ test('windows-1252 has the euro sign and curly quotes where Latin-1 has control 
 
 test('a corrupt record fails alone only if a byte order mark or --encoding says that the file is UTF-8', async () => {
   const damaged = (text: string): Buffer => Buffer.concat([Buffer.from(text), latin1('3,\u00FF\n')]);
-  await expect(read('a.csv', damaged('id,n\n1,é\n2,é\n'), '--value', 'n')).rejects.toThrow(
+  expect((await read('a.csv', damaged('id,n\n1,é\n2,é\n'), '--value', 'n')).error).toMatch(
     /line 4 .*--encoding/,
   );
   expect((await read('a.csv', damaged('\uFEFFid,n\n1,é\n2,é\n'), '--value', 'n')).records).toEqual([
