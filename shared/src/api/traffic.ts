@@ -81,12 +81,8 @@ export const trafficSchema = z
     failures: z
       .array(failureSchema)
       .optional()
-      .describe(
-        'The failed requests for buckets in the last 15 minutes, newest first. Earlier releases omit it.',
-      ),
-    load: loadSchema
-      .optional()
-      .describe('The load of the last 50 to 60 seconds, with `load=1`. Earlier releases omit it.'),
+      .describe('The failed requests for buckets in the last 15 minutes, newest first.'),
+    load: loadSchema.optional().describe('The load of the last 50 to 60 seconds, with `load=1`.'),
   })
   .meta({ id: 'Traffic' });
 

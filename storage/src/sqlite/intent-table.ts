@@ -2,7 +2,7 @@ import type { DatabaseSync, StatementSync } from 'node:sqlite';
 
 /**
  * The keys of the rows that have an intent. The first intent creates the table, so a store without transactions has
- * none. Earlier releases ignore it. The caller opens the transaction for a write.
+ * none. The caller opens the transaction for a write.
  */
 export class IntentTable {
   private readonly database: DatabaseSync;

@@ -113,11 +113,11 @@ test.each([
   }
 });
 
-test('a backup with the hold of a group has the format that 0.4.0 refuses', async () => {
+test('a backup with the hold of a group has format 4', async () => {
   expect(await backUp({ users: pending, logins: hold }, 'whole')).toMatchObject({ format: 4 });
 });
 
-test('only a backup with an intent has the format that 0.3.0 refuses', async () => {
+test('only a backup with an intent has format 3', async () => {
   expect(await backUp({ users: undefined }, 'whole')).toMatchObject({ format: 2 });
   expect(await backUp({ users: pending }, 'whole')).toMatchObject({ format: 3 });
 });

@@ -9,7 +9,7 @@ import { digest } from './replica.ts';
  *
  * A node stamps every write of a row with a growing number. It keeps nothing for a watch except a held request,
  * so a lost request or reply is simply sent again, and any coordinator can continue from any position. A reply
- * leaves only once the writes that it covers are durable. Earlier releases skip the request and stay silent.
+ * leaves only once the writes that it covers are durable.
  *
  * A node reports only keys of the vnodes that it owns: no hints, and no rows that it fetches for a move. It also
  * replies while it refills. Positions outlast restarts and epochs, and a held request stays held when the epoch
