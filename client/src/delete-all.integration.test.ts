@@ -69,3 +69,15 @@ it('deleteAll throws when a later batch fails, and its outcome says that keys we
   expect(deleted).toBe(256);
   expect(await all(bucket.keys())).toEqual(['99']);
 });
+
+it('deleteAll sends atomic keys in batches, which two calls never share', async () => {
+  const names = [newBucket(), newBucket()];
+  for (const name of names) await circlet.atomic(name).setMany(range(100).map((n) => [`${n}`, n]));
+  const proxy = await proxyTo(url);
+  const client = connect({ url: proxy.url });
+  const keys = range(50).map(String);
+  await Promise.all(names.map((name) => client.atomic(name).deleteMany(keys)));
+  expect(proxy.seen.map(({ body }) => names.filter((name) => body.includes(name)).length)).toEqual([1, 1]);
+  for (const name of names) expect(await client.atomic(name).deleteAll()).toBe(50);
+  expect(proxy.sent('DELETE')).toEqual([]);
+});

@@ -44,6 +44,7 @@ const PAIRS: [object, string, Record<string, string>][] = [
     { 'if-match': '*', 'circlet-ttl': '9', 'circlet-retry': 'true', ...NUMBERED },
   ],
   [DELETE, 'DELETE', {}],
+  [{ ...DELETE, ifMatch: '"other"' }, 'DELETE', { 'if-match': '"other"' }],
   [{ ...DELETE, idempotencyKey: 'w', sequence: 3 }, 'DELETE', NUMBERED],
   [TOUCH, 'POST', { 'circlet-ttl': '9' }],
 ];
@@ -125,7 +126,8 @@ it.each<[object, string]>([
   [{ ...GET, atomic: 'true' }, 'operation'],
   [{ ...PUT, ifMatch: '*', ifNoneMatch: '*' }, 'atomic'],
   [{ ...PUT, ifMatch: '' }, 'atomic'],
-  [{ ...DELETE, ifMatch: '*' }, 'atomic'],
+  [{ ...DELETE, ifNoneMatch: '*' }, 'atomic'],
+  [{ ...DELETE, atomic: false, ifMatch: '*' }, 'operation'],
   [{ ...DELETE, context: 'x' }, 'atomic'],
   [{ ...GET, bucket: 'b'.repeat(128) }, 'too_long'],
 ])('%j is refused with the reason %s', async (operation, reason) => {
@@ -151,6 +153,7 @@ it.each<[object, Right[]]>([
   [PUT, ['write']],
   [DELETE, ['write']],
   [{ ...PUT, ifMatch: '*' }, ['read', 'write']],
+  [{ ...DELETE, ifMatch: '*' }, ['read', 'write']],
   [{ ...PUT, ifNoneMatch: '*' }, ['read', 'write']],
   [TOUCH, ['read', 'write']],
 ])('%j needs exactly the rights %j', async (operation, rights) => {
