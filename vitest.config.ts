@@ -52,10 +52,10 @@ const PATIENT = { testTimeout: 180_000, hookTimeout: 60_000, expect: { poll: { t
 const QUICK = { ...PATIENT, testTimeout: 600_000, setupFiles: [...SETUP, 'tools/testing/no-real-parts.ts'] };
 const NOT_QUICK = [...exclude, '**/*.{smoke,integration,cluster,long,waiting,release}.test.ts'];
 
-/** These create no client, or set `autoBatch` themselves. */
+/** These create no client, test `connect` itself, or set `autoBatch` themselves. */
 const WITHOUT_AUTO_BATCH = [
   'client/src/auto-batch/**',
-  'client/src/{examples.integration,final-refusal,json,types}.test.ts',
+  'client/src/{connect,examples.integration,final-refusal,json,types}.test.ts',
   'client/src/**/{event-stream,turns,waiting-room}.test.ts',
 ];
 

@@ -69,10 +69,8 @@ describe('commands with --atomic', () => {
     expect((await run('delete', '--prefix', 'c', '--yes')).stderr).not.toContain('atomic');
     expect((await run('delete', '--prefix', 'b', '--yes')).stderr).toContain('atomic keys remain');
     const other = connect({ url: cluster.url }).atomic(bucket, { format: 'text' });
-    proxy.fault = ({ method, path }) =>
-      method === 'DELETE' && path.endsWith('/a2')
-        ? (forward) => other.set('a2', 'new').then(forward)
-        : undefined;
+    proxy.fault = ({ path }) =>
+      path === '/v1/batch' ? (forward) => other.set('a2', 'new').then(forward) : undefined;
     expect((await atomic('delete', '--prefix', 'a', '--yes')).code).toBe(0);
     expect(await outputOf(atomic('ls'))).toBe('a2\nb\n');
     expect(await texts('a1')).toEqual(['ordinary']);

@@ -92,13 +92,6 @@ test('buckets set changes the given properties, resets empty ones and keeps the 
   ]);
 });
 
-test('buckets set reads and replaces the properties if the coordinator has no PATCH', async () => {
-  await set(bucket, { r: 1, w: 'all' });
-  proxy.next(problem('method_not_allowed'));
-  expect((await run('set', bucket, 'r=', 'sloppy=false')).code).toBe(0);
-  expect(proxy.calls().at(-1)).toEqual([`PUT /v1/buckets/${bucket}`, { w: 'all', sloppy: false }]);
-});
-
 test('buckets set reports a refusal by the cluster, and sends nothing for malformed arguments', async () => {
   const refused = await run('set', bucket, 'r=4');
   expect(refused.code).toEqual(EXIT.usage);

@@ -163,15 +163,6 @@ test('an export fails if a proxy hides the atomic routes', async () => {
   });
 });
 
-test('a bulk delete in batches spares an atomic key that is written after its listing', async () => {
-  const keys = connect({ url: cluster.url }).atomic(copy);
-  await keys.setMany(['a', 'b', 'c'].map((key) => [`many/${key}`, 1] as const));
-  proxy.fault = ({ path }) =>
-    path === '/v1/batch' ? (forward) => keys.set('many/b', 2).then(forward) : undefined;
-  expect((await run('delete', copy, '--atomic', '--prefix', 'many/', '--yes')).code).toBe(0);
-  expect(await Array.fromAsync(keys.entries())).toEqual([['many/b', 2]]);
-});
-
 test('import and a bulk delete send atomic keys in batches', async () => {
   const keys = Array.from({ length: 200 }, (_, i) => [`many/${i}`, i] as const);
   const client = connect({ url: cluster.url });

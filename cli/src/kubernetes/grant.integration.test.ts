@@ -40,7 +40,6 @@ test('kubernetes grant writes a private Secret, credentials lists its token, and
 
 test('a mistaken grant, revoke or rotate names its cause and changes no file', async () => {
   const directory = await newOverlay('--cert-manager');
-  rmSync(join(directory, 'upstream/kustomize/base/nats/routes.conf'));
   const before = filesIn(directory);
   for (const [line, cause] of Object.entries({
     'grant shop': "required option '--bucket",
@@ -48,7 +47,6 @@ test('a mistaken grant, revoke or rotate names its cause and changes no file', a
     'grant ../shop --bucket carts': 'no name for Kubernetes',
     'grant shop --bucket=': 'Give a bucket',
     'grant shop --bucket carts --expires 90': 'such as 90d',
-    'grant shop --bucket carts --expires 90d': 'circlet kubernetes upgrade',
     'revoke shop': 'It has: admin',
     'revoke admin': 'backup job',
     'rotate token': 'give a name',

@@ -30,16 +30,15 @@ test("kubernetes upgrade replaces an earlier release's manifests and tags, and k
   expect(filesIn(directory)).toEqual(current);
 });
 
-test('kubernetes upgrade refuses an overlay of a release before the last, and names the way forward', async () => {
+test('upgrade and grant refuse an overlay of a release before the last, and name the way forward', async () => {
   const directory = await newOverlay();
   edit(join(directory, 'upstream/release.json'), (text) =>
     JSON.stringify({ ...JSON.parse(text), version: '0.6.0' }),
   );
   const before = filesIn(directory);
-  expect(await upgrade(directory)).toMatchObject({
-    code: 1,
-    stderr: expect.stringContaining('to 0.7.0 first'),
-  });
+  const refused = { code: 1, stderr: expect.stringContaining('to 0.7.0 first') };
+  expect(await upgrade(directory)).toMatchObject(refused);
+  expect(await callCli(['kubernetes', 'grant', directory, 'shop', '--bucket', 'b'])).toMatchObject(refused);
   expect(filesIn(directory)).toEqual(before);
 });
 
