@@ -3,8 +3,8 @@ import { type FullKey, splitKey } from '../ring/key.ts';
 import { isAtomicKey } from './key.ts';
 
 /**
- * How a lock and its queue are stored (rule 47). Clients and coordinators of earlier releases read and write both keys
- * too, so this format is fixed.
+ * How a lock and its queue are stored (rule 47). Both keys are stored data, which coordinators of different releases
+ * share, so this format is fixed.
  *
  *    KEY                        {"holder": H}         H: a contender's id, and 11 hex digits for this one ownership
  *    .circlet-lock-queue:KEY    {ID: END, ID: END}    in order of arrival; END is in milliseconds since 1970
@@ -18,7 +18,7 @@ export function isQueueKey(full: FullKey): boolean {
   return isAtomicKey(full) && latin1(splitKey(full).key).startsWith(LOCK_QUEUE_PREFIX);
 }
 
-/** How long a waiter has to accept a handover. Only waiters of 0.1.0 ask for more. */
+/** How long a waiter has to accept a handover. */
 export const HANDOVER_SECONDS = 3;
 
 const NAME_DIGITS = 16;

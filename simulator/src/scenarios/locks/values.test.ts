@@ -2,6 +2,7 @@
 // @rule 47
 
 import { expect, it } from 'vitest';
+import { put } from '../atomic/atomic-story.ts';
 import { LockStory, PROMPT_MS } from './lock-story.ts';
 
 function heldLock() {
@@ -39,6 +40,15 @@ it('an offer that its waiter has not taken shows no holder', () => {
   locks.release('p', owner);
   expect(locks.stored('lock')).toHaveProperty('holder');
   expect(locks.holder()).toBeUndefined();
+});
+
+it('an offer lasts as long as the id of its waiter asks, because the waiter may rely on that', () => {
+  const { locks, world, owner } = heldLock();
+  const asksForTenMinutes = `${'a'.repeat(16)}00258`;
+  locks.stored('queue', put({ [asksForTenMinutes]: locks.wallMs + 600_000 }));
+  locks.release('p', owner);
+  world.run(10_000);
+  expect(locks.stored('lock')).toEqual({ holder: expect.stringContaining(asksForTenMinutes) });
 });
 
 it('neither a late renewal nor a repeated acquisition brings back an older value', () => {
