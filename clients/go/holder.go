@@ -49,8 +49,7 @@ func (a *Atomic[T]) WatchHolder(ctx context.Context, key string) iter.Seq2[*Hold
 				}
 				etag, failures = now, 0
 			// A token can expire during a wait, and the next request has a fresh one.
-			// During an upgrade, a request can reach a coordinator that lacks the route.
-			case r.waits > 0 || !isFirst && (details(err).Transient || in.status == http.StatusMethodNotAllowed):
+			case r.waits > 0 || !isFirst && details(err).Transient:
 				if failures++; failures == 2 {
 					slog.Warn("circlet: the watch of a lock waits for the cluster", "bucket", a.name, "error", err)
 				}

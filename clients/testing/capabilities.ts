@@ -386,7 +386,7 @@ export const CAPABILITIES: typeof SCENARIOS = {
     await Promise.all([call('unlock'), expectFailure(lock.done, { code: 'lock_lost' })]);
   },
 
-  async 'Give a lock a value, and change it: a renewal makes up for a coordinator that ignores it'({
+  async 'Give a lock a value, and change it: a renewal makes up for a change that failed'({
     call,
     begin,
     proxy,
@@ -395,9 +395,8 @@ export const CAPABILITIES: typeof SCENARIOS = {
   }) {
     const lock = begin('lock', ATOMIC);
     const token = await tokenOf(lock);
-    const grant = { lease: 'x', token: String(token), ttlSeconds: 15, waitedMs: 0 };
-    proxy.fault = () => respond(200, grant, { 'circlet-trace-id': '1' });
-    await expectFailure(call('setLockValue', { value: 'new' }), { code: 'unexpected_response' });
+    proxy.fault = () => problem(400, 'bad_request', { outcome: 'none' });
+    await expectFailure(call('setLockValue', { value: 'new' }), { code: 'bad_request' });
     proxy.next();
     await soon(async () => expect(await direct.atomic(bucket).holder('k')).toEqual({ token, value: 'new' }));
     await Promise.all([call('unlock'), lock.done]);

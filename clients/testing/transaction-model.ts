@@ -87,6 +87,7 @@ export class Model {
       this.items[key] = { value: sum, ttl, hasLabels };
     } else if (op === 'patch') {
       const fields = (old?.value ?? {}) as { n?: number };
+      require(!step.schema || step.ttl === undefined || step.keepTtl === true, 'invalid_parameter');
       require(!step.schema || this.before[key] !== undefined, 'precondition_failed');
       require(typeof fields === 'object', 'wrong_type');
       this.items[key] = { value: { ...fields, field: value, n: (fields.n ?? 0) + 1 }, ttl, hasLabels };

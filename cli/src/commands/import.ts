@@ -226,7 +226,7 @@ function importerFor(bucket: string, options: Options, errorsFile: ErrorsFile | 
     bucket,
     mode,
     isBatched,
-    atomicClient: clientFrom(options, { autoBatch: options.batch !== 1 }),
+    atomicClient: clientFrom(options, { autoBatch: true }),
     quorum: callOptionsFrom(options),
   });
   const { restartTtls = false } = options;

@@ -37,8 +37,7 @@ async def watch_holder(http: Http, path: str) -> AsyncGenerator[Holder | None]:
             response = await http.send(request, monotonic() + request.waits + ATTEMPT_SECONDS)
         except CircletError as error:
             # A token can expire during a wait, and the next request has a fresh one.
-            # During an upgrade, a request can reach a coordinator that lacks the route.
-            if not (error.transient or request.waits or error.code == "method_not_allowed"):
+            if not (error.transient or request.waits):
                 raise
             http.warn(f"The watch of a lock goes on after {error}")
             failures += 1

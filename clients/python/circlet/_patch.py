@@ -1,6 +1,6 @@
 """The operations of `patch`. A `path` names members from the outermost object inwards."""
 
-from dataclasses import KW_ONLY, dataclass
+from dataclasses import KW_ONLY, dataclass, field
 from datetime import datetime
 from typing import Any, Literal, NotRequired, TypedDict, cast
 
@@ -69,8 +69,8 @@ class Patched:
     counter: int | None
     """The result of the first increment."""
     _: KW_ONLY
-    revision: Revision | None = None
-    _expires: str | None = None
+    revision: Revision | None = field(default=None, compare=False)
+    _expires: str | None = field(default=None, compare=False)
     """In ISO 8601, so that the fields are JSON."""
 
     @property
