@@ -39,3 +39,26 @@ test('gzip from a pipe that is truncated anywhere is an error', async () => {
   for (let length = 2; length < compressed.length; length++)
     await expect(trickle(compressed.subarray(0, length))).rejects.toThrow('gzip data is cut off');
 });
+
+async function read(chunks: Buffer[], encoding?: string, into: Buffer[] = []): Promise<string> {
+  for await (const text of decode(Readable.from(chunks), encoding, new Remarks())) into.push(text);
+  return Buffer.concat(into).toString();
+}
+
+const latin1 = (text: string) => Buffer.from(text, 'latin1');
+
+test('the lines before an invalid one are passed on, also from the same chunk', async () => {
+  const passed: Buffer[] = [];
+  await expect(read([latin1('id\n1\nZü\n2\n')], undefined, passed)).rejects.toThrow(/line 3 /);
+  expect(Buffer.concat(passed).toString()).toBe('id\n1\nZ');
+});
+
+test('a file in UTF-8 with a damaged byte is not read as windows-1252, wherever that byte is', async () => {
+  const [good, bad] = [Buffer.from('Müller 東京\n'), latin1('Zürich\n')];
+  for (const chunks of [[good, bad], [bad, good], [Buffer.concat([good, bad])]])
+    await expect(read(chunks, 'windows-1252')).rejects.toThrow(/is UTF-8.*Give --encoding utf-8/);
+});
+
+test('a file in windows-1252 may begin with text that happens to be valid UTF-8', async () => {
+  expect(await read([latin1('NESCAFÉ®\n'), latin1('Müller\n')], 'windows-1252')).toBe('NESCAFÉ®\nMüller\n');
+});

@@ -121,7 +121,7 @@ const MANY = `id,name\n${'1,a name in ASCII\n'.repeat(5_000)}`;
 test.each<[string, string | Buffer, RegExp, ...string[]]>([
   ['late-accent.csv', latin1(`${MANY}2,Zoë\n`), /line 5002 is not valid UTF-8.*--encoding windows-1252/],
   ['last-byte.csv', latin1('id,name\r1,Zoë'), /line 2 is not valid UTF-8/],
-  ['really-utf-8.csv', CSV, /line 2 is UTF-8.*Leave out --encoding/, '--encoding', 'cp1252'],
+  ['really-utf-8.csv', CSV, /line 2 is UTF-8.*Give --encoding utf-8/, '--encoding', 'cp1252'],
   ['no-mark.csv', utf16(CSV), /--encoding utf-16le/],
   [
     'cut-utf-16.csv',

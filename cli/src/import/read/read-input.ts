@@ -103,7 +103,7 @@ async function* chunksOf(
     // A first pass finds a wrong encoding or truncated gzip data before any record is stored.
     if (isFile) await drain(decode(source.bytes(halted), encoding, new Remarks()));
     let bytesBefore = 0;
-    for await (const text of decode(counted(), encoding, remarks)) {
+    for await (const text of decode(counted(), encoding, remarks, !isFile)) {
       const bytesAfter = position;
       yield { records: reader.push(text), bytesBefore, bytesAfter };
       bytesBefore = bytesAfter;
