@@ -276,7 +276,7 @@ it('an entry point started on a Node that is too old says so in one line', async
     'cluster/bin/start.mjs',
   ]) {
     await expect(run(old, [join(ROOT, bin)])).rejects.toMatchObject({
-      stderr: expect.stringMatching(/^[^\n]*needs Node(?:\.js)? 24[^\n]*\n$/i),
+      stderr: expect.stringMatching(/^[^\n]*needs Node 26[^\n]*\n$/i),
     });
   }
 });
