@@ -75,7 +75,7 @@ it.runIf(hasProc)('SIGINT to the copy example during its import leaves no proces
 });
 
 it.runIf(hasProc)('SIGTERM to a benchmark leaves no process and no data', async () => {
-  const run = npmRun(() => ['bench']);
+  const run = npmRun(() => ['bench', '--', 'peers']);
   await run.reaches('storage.mjs');
   await run.interrupt('SIGTERM', 'process');
   expect(run.dataLeft()).toEqual([]);

@@ -13,8 +13,8 @@ import { ROOT } from './bundle.ts';
 
 const NAME = `circlet-${manifest.version}-linux-${process.arch}`;
 const INSTALLED = `/opt/my tools/${NAME}`;
-/** What even the smallest images of Debian and Ubuntu have. */
-const COMMON_LIBRARY = /^(ld-linux|lib(c|m|dl|rt|pthread|stdc\+\+|gcc_s)\.so)/;
+/** What docs/install.md requires. */
+const COMMON_LIBRARY = /^(ld-linux|lib(c|m|dl|rt|pthread|atomic|stdc\+\+|gcc_s)\.so)/;
 
 const canIsolate = spawnSync('unshare', ['--net', '--mount', 'true']).status === 0;
 
