@@ -40,6 +40,19 @@ it.each([true, false])('a target keeps up for as long as it acknowledges new hin
   expect(passes.keepsUp('a')).toBe(acknowledges);
 });
 
+it('a target that fetches an empty first page again and again does not keep up until it completes a pass', () => {
+  const passes = beforeLastPass();
+  passes.onPage('a', NO_KEY, [], NO_KEY);
+  for (let second = 0; second < 2; second++) {
+    passes.onPage('a', NO_KEY, [], X);
+    passes.onPage('a', X, [Y], NO_KEY);
+    passes.tick(0, () => true);
+  }
+  expect(passes.keepsUp('a')).toBe(false);
+  passes.onAck('a', Y);
+  expect(passes.keepsUp('a')).toBe(true);
+});
+
 it('the passes of a target add up although hints for it are rare', () => {
   const passes = beforeLastPass();
   for (let second = 0; second < 60; second++) passes.tick(0, () => false);

@@ -6,6 +6,8 @@ interface Pass {
   /** Where the next page must begin, or undefined once the last page is sent. */
   next: string | undefined;
   readonly unacked: Set<string>;
+  /** The pass before did not complete, so this one may only be repeating its pages. */
+  readonly isRepeat: boolean;
   /** How many passes have ended with every hint acknowledged, since the target last fell behind. */
   completed: number;
   idleTicks: number;
@@ -34,8 +36,10 @@ export class HintPasses {
   /** Records a page. `after` is empty for the first page of a pass, and `next` for the last. */
   onPage(target: string, after: FullKey, keys: readonly FullKey[], next: FullKey): void {
     if (after.length === 0) {
-      const { completed = 0, idleTicks = 0 } = this.passes.get(target) ?? {};
-      this.passes.set(target, { next: '', unacked: new Set(), completed, idleTicks });
+      const before = this.passes.get(target);
+      const { completed = 0, idleTicks = 0 } = before ?? {};
+      const isRepeat = before !== undefined && (before.next !== undefined || before.unacked.size > 0);
+      this.passes.set(target, { next: '', unacked: new Set(), isRepeat, completed, idleTicks });
     }
     const pass = this.passes.get(target);
     if (pass?.next !== latin1(after)) return;
@@ -61,6 +65,7 @@ export class HintPasses {
 
 function advance(pass: Pass): void {
   if (pass.unacked.size > 0) return;
-  pass.idleTicks = 0;
   if (pass.next === undefined) pass.completed++;
+  // A first page can be empty. A target that fetches it every second, and never stores the next one, is falling behind.
+  if (pass.next === undefined || !pass.isRepeat) pass.idleTicks = 0;
 }
