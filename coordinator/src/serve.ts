@@ -9,8 +9,8 @@ import type { BucketReader } from './service/buckets/buckets.ts';
 import { createAdminApp } from './http/admin-app.ts';
 import { createApp } from './http/app.ts';
 import { AuditLog } from './http/audit-log.ts';
-import { type ConsoleOptions, mountConsole } from './http/console/console.ts';
-import type { App } from './http/mount.ts';
+import { type ConsoleOptions, consoleRoutes } from './http/console/console.ts';
+import type { AppOptions } from './http/app-options.ts';
 import { Health } from './http/cluster/health.ts';
 import { randomBytes, sleep } from './node/builtins.ts';
 import type { Certificate } from './server/certificate.ts';
@@ -47,7 +47,7 @@ export interface ApiOptions {
   /** Whether the audit log has every write. */
   readonly auditsWrites?: boolean | undefined;
   /** Adds routes beside the API. Only the local development cluster does. */
-  readonly addRoutes?: ((app: App) => void) | undefined;
+  readonly addRoutes?: AppOptions['addPages'];
 }
 
 export interface Api {
@@ -113,10 +113,15 @@ export async function serveApi({
     expiries,
     clients,
     corsOrigins,
+    addPages: (pages) => {
+      addRoutes?.(pages);
+      if (consoleOptions !== false)
+        pages.route(
+          '/',
+          consoleRoutes({ ...consoleOptions, needsToken: authenticator !== undefined, loadFiles, log }),
+        );
+    },
   });
-  addRoutes?.(app);
-  if (consoleOptions !== false)
-    mountConsole(app, { ...consoleOptions, needsToken: authenticator !== undefined, loadFiles, log });
   const bounds = { connectionsMax };
   const server = await serveHttp(app, {
     host,
@@ -125,7 +130,6 @@ export async function serveApi({
     bounds,
     tls,
     onRejected: (address) => clients?.record(address, 'handshake'),
-    admission: pod.admission,
     allowedHosts: authenticator === undefined ? allowedHosts : undefined,
   });
   const recorder = new EventRecorder(pod);

@@ -9,9 +9,8 @@ import type {
   ReleaseResponse,
 } from '../src/core/admin/operator-requests.ts';
 import { type AdminAppOptions, createAdminApp } from '../src/http/admin-app.ts';
-import { inProcess } from './in-process.ts';
 import { CLUSTER_KEY, MemoryCluster } from './memory-port.ts';
-import type { App } from '../src/http/mount.ts';
+import type { App } from '../src/http/context.ts';
 import type { BucketEntry } from '../src/service/buckets/registry.ts';
 import type { AdminPort } from '../src/service/port.ts';
 
@@ -45,7 +44,7 @@ export class AdminTest implements AdminPort {
       draining: () => false,
       log: (event) => void this.log.push(event),
     };
-    this.app = inProcess(createAdminApp(this.options));
+    this.app = createAdminApp(this.options);
   }
 
   hasGone(): Promise<boolean> {

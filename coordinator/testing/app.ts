@@ -1,10 +1,10 @@
 import type { LogEvent } from '@circlet/shared/host/machine.ts';
 import { sipKey } from '@circlet/shared/hash/siphash.ts';
 import { Prng } from '@circlet/shared/prng.ts';
-import { type AppOptions, createApp } from '../src/http/app.ts';
-import { inProcess } from './in-process.ts';
+import type { AppOptions } from '../src/http/app-options.ts';
+import { createApp } from '../src/http/app.ts';
 import { CLUSTER_KEY, MemoryPort } from './memory-port.ts';
-import type { App } from '../src/http/mount.ts';
+import type { App } from '../src/http/context.ts';
 
 /** The public app over an in-memory store, with its own clock and random source. */
 export interface TestApp {
@@ -41,7 +41,7 @@ export function testApp(overrides: Partial<AppOptions> = {}): TestApp {
     log: (event) => void log.push(event),
     ...overrides,
   };
-  return { app: inProcess(createApp(options)), port, log, options, clock, pod };
+  return { app: createApp(options), port, log, options, clock, pod };
 }
 
 function randomBytes(prng: Prng): (n: number) => Uint8Array {

@@ -1,8 +1,73 @@
+import { bearerAuth } from 'hono/bearer-auth';
 import { describe, expect, it } from 'vitest';
+import { AdminTest } from '../../testing/admin-app.ts';
 import { problemOfResponse, testApp } from '../../testing/app.ts';
-import { Router, ROUTES } from './routes.ts';
+import { parseAccess } from '../auth/access-file.ts';
+import { Authenticator } from '../auth/authenticator.ts';
+import { methodsOf, routeOf } from './endpoint.ts';
+import { consoleRoutes } from './console/console.ts';
+import { ADMIN_ROUTES, ROUTES } from './routes.ts';
 
 const TRACE = '4bf92f3577b34da6a3ce929d0e0e4736';
+
+describe('the application', () => {
+  it.each(ROUTES.filter(({ method }) => method !== 'HEAD'))(
+    '$method $path is served as $id',
+    async (route) => {
+      let matched;
+      const { app } = testApp({
+        addPages: (pages) =>
+          pages.use(async (c) => {
+            matched = routeOf(c);
+            return c.body(null);
+          }),
+      });
+      await app.request(route.path.replaceAll(/[{}]/g, ''), { method: route.method });
+      expect(matched).toBe(route);
+    },
+  );
+
+  it.each(ADMIN_ROUTES)('the admin application serves $method $path', ({ method, path }) => {
+    expect(methodsOf(new AdminTest().app, path.replaceAll(/[{}]/g, ''))).toContain(method);
+  });
+
+  it("all routes fit Hono's fastest router", async () => {
+    const { app } = testApp({ addPages: (pages) => pages.route('/', consoleRoutes({} as never)) });
+    await app.request('/healthz/live');
+    expect(app.router.name).toBe('SmartRouter + RegExpRouter');
+  });
+
+  it('it stores a streamed body without a socket, and stops reading an endless one', async () => {
+    const { app } = testApp();
+    const put = (body: ReadableStream) =>
+      app.fetch(new Request('http://any/v1/kv/b/k', { method: 'PUT', body, duplex: 'half' }));
+    expect((await put(ReadableStream.from([Buffer.from('one '), Buffer.from('two')]))).status).toBe(204);
+    const endless = new ReadableStream({ pull: (source) => source.enqueue(new Uint8Array(65_536)) });
+    expect((await put(endless)).status).toBe(413);
+    const failing = new ReadableStream({ pull: (source) => source.error(new Error('gone')) });
+    expect((await put(failing)).ok).toBe(false);
+    expect(await (await app.request('/v1/kv/b/k')).text()).toBe('one two');
+  });
+
+  it("a middleware of Hono's refuses a request before its handler runs", async () => {
+    const { app } = testApp({ addPages: (pages) => pages.use(bearerAuth({ token: 'secret' })) });
+    const refused = await app.request('/v1/kv/b/k', { method: 'PUT', body: 'x' });
+    expect(refused.status).toBe(401);
+    expect(refused.headers.get('circlet-trace-id')).toMatch(/^[0-9a-f]{32}$/);
+    expect((await app.request('/v1/kv/b/k', { headers: { authorization: 'Bearer secret' } })).status).toBe(
+      404,
+    );
+  });
+
+  it('a handler that the table lacks needs a token all the same', async () => {
+    const authenticator = new Authenticator({ monotonicMs: () => 0, wallClockMs: () => 0 });
+    authenticator.adopt(parseAccess('{"tokens": []}'));
+    const { app } = testApp({ authenticator });
+    app.get('/v1/added', (c) => c.text('secret'));
+    expect((await app.request('/v1/added')).status).toBe(401);
+    expect((await app.request('/v1/unknown')).status).toBe(404);
+  });
+});
 
 describe('unknown paths', () => {
   it.each([
@@ -53,10 +118,10 @@ describe('unsupported methods', () => {
   });
 
   it('a path that only resembles a route accepts no methods', () => {
-    const router = new Router(ROUTES);
-    expect(router.methodsOf('/v1/kv')).not.toEqual([]);
-    expect(router.methodsOf('/v1/kvx')).toEqual([]);
-    expect(router.methodsOf('/v1/cluster/nodesx')).toEqual([]);
+    const { app } = testApp();
+    expect(methodsOf(app, '/v1/kv')).not.toEqual([]);
+    expect(methodsOf(app, '/v1/kvx')).toEqual([]);
+    expect(methodsOf(app, '/v1/cluster/nodesx')).toEqual([]);
   });
 });
 

@@ -3,12 +3,11 @@ import type { LogEvent } from '@circlet/shared/host/machine.ts';
 import { afterEach, beforeEach, expect, it, vi } from 'vitest';
 import { AdminTest } from '../../testing/admin-app.ts';
 import { testApp } from '../../testing/app.ts';
-import { inProcess } from '../../testing/in-process.ts';
 import { Authenticator } from '../auth/authenticator.ts';
 import { RIGHTS } from '../auth/principal.ts';
 import { createAdminApp } from './admin-app.ts';
 import { AuditLog } from './audit-log.ts';
-import type { App } from './mount.ts';
+import type { App } from './context.ts';
 
 beforeEach(() => void vi.useFakeTimers({ toFake: ['setInterval', 'clearInterval'] }));
 afterEach(() => void vi.useRealTimers());
@@ -124,7 +123,7 @@ it.each([false, true])(
 
 it('the admin listener logs who asked for which change and who was refused, but no poll', async () => {
   const { options, log, changeResponses } = new AdminTest();
-  const { send, lines } = rig({ app: inProcess(createAdminApp({ ...options, authenticator })), log });
+  const { send, lines } = rig({ app: createAdminApp({ ...options, authenticator }), log });
   changeResponses.push({ kind: 'noResponse', why: 'internal' });
   await send('ops', 'GET', '/v1/changes');
   await send('shop', 'DELETE', '/v1/changes');

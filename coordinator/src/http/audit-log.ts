@@ -1,9 +1,9 @@
 import type { LogEvent } from '@circlet/shared/host/machine.ts';
 import { type Problem, statusOf } from '../service/problems.ts';
 import { type LogFields, infoEvent, LogTally } from '../telemetry/log-tally.ts';
-import type { HttpRequest, ServedOperation } from './request.ts';
+import type { HttpRequest, Served, ServedOperation } from './request.ts';
 import { ADMIN_ROUTES, type AnyRoute, type RouteId } from './routes.ts';
-import { bucketNamedBy, type Served } from './served.ts';
+import { bucketNamedBy } from './served.ts';
 
 export interface AuditOptions {
   readonly log: (event: LogEvent) => void;
@@ -135,6 +135,6 @@ function isRefusal({ code, reason }: Problem): boolean {
   return code === 'unauthorized' || code === 'forbidden' || (code === 'overloaded' && reason === 'rate');
 }
 
-function sourceOf({ address, traceId }: HttpRequest): LogFields {
+function sourceOf({ exchange: { address }, traceId }: HttpRequest): LogFields {
   return { address, traceId };
 }

@@ -3,8 +3,9 @@ import { type Problem, Refused, statusOf } from '../service/problems.ts';
 import type { Demand, KeyKind, RecentLoad } from '../telemetry/recent-load.ts';
 import { isJsonObject } from './parse/json-body.ts';
 import { bucketOf, keyInPath, keyOfText } from './parse/key-path.ts';
+import type { Served } from './request.ts';
 import { type AnyRoute, ROUTES } from './routes.ts';
-import { bucketNamedBy, type Served } from './served.ts';
+import { bucketNamedBy } from './served.ts';
 
 // The load that operators see. A wait adds nothing to it, because only the request counts.
 

@@ -1,4 +1,4 @@
-import { Refused } from '../service/problems.ts';
+import { type Problem, Refused } from '../service/problems.ts';
 import type { HttpRequest } from './request.ts';
 
 /**
@@ -12,9 +12,11 @@ export function refuseForeignPage(request: HttpRequest, corsOrigins: readonly st
   const site = request.header('sec-fetch-site');
   if (site === undefined ? origin.split('://')[1] === (request.header('host') ?? '') : site === 'same-origin')
     return;
-  throw new Refused({
-    code: 'forbidden',
-    reason: 'origin',
-    detail: "This origin is not among the coordinator's --cors-origins.",
-  });
+  throw new Refused(FOREIGN_ORIGIN);
 }
+
+export const FOREIGN_ORIGIN: Problem = {
+  code: 'forbidden',
+  reason: 'origin',
+  detail: "This origin is not among the coordinator's --cors-origins.",
+};

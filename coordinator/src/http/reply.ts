@@ -10,6 +10,11 @@ export function isStream(body: Reply['body']): body is ReadableStream<Uint8Array
   return body instanceof ReadableStream;
 }
 
+/** Returns 0 for a stream. */
+export function lengthOf(body: Reply['body']): number {
+  return isStream(body) ? 0 : (body?.length ?? 0);
+}
+
 export type HeaderFields = Record<string, string>;
 
 export function jsonReply(status: number, value: unknown, headers: HeaderFields = {}): Reply {
@@ -24,22 +29,15 @@ export function uncachedReply(status: number, value: unknown): Reply {
 export const NO_STORE: HeaderFields = { 'Cache-Control': 'no-store' };
 
 /**
- * Converts a reply to a `Response`. Plain headers and a complete body keep `@hono/node-server` on its fast
- * path: no Headers object, and a Content-Length. A HEAD response states the length of the omitted body.
+ * Converts a reply, whose headers it adds to. Plain headers and a complete body keep `@hono/node-server` on its fast
+ * path. The length is stated, because Hono drops the body of a response to HEAD.
  */
-export function toResponse({ status, headers, body }: Reply, isHead: boolean): Response {
-  // Otherwise Node would throw inside the adapter, which responds with the error's text and raises no alarm.
+export function toResponse({ status, headers, body }: Reply): Response {
+  // Otherwise Node would throw inside the adapter, which responds with plain text and raises no alarm.
   for (const name in headers)
     if (NOT_IN_HEADER.test(headers[name] as string)) throw new TypeError(`invalid character in ${name}`);
-  if (!isHead || body === null) return new Response(body as Body, { status, headers });
-  if (isStream(body)) {
-    void body.cancel();
-    return new Response(null, { status, headers });
-  }
-  return new Response(null, {
-    status,
-    headers: { ...headers, 'Content-Length': `${Buffer.byteLength(body)}` },
-  });
+  if (body !== null && !isStream(body)) headers['Content-Length'] = `${Buffer.byteLength(body)}`;
+  return new Response(body as Body, { status, headers });
 }
 
 type Body = ConstructorParameters<typeof Response>[0];

@@ -1,9 +1,12 @@
+import { newTraceId } from '@circlet/otel/traces/span.ts';
 import { VALUE_BYTES_MAX } from '@circlet/shared/protocol/limits.ts';
 import { ANONYMOUS, type Principal } from '../auth/principal.ts';
 import type { CapacityShare } from '../core/admission/capacity.ts';
 import type { Tenant } from '../core/admission/tenant.ts';
-import type { IncomingMessage, ServerResponse } from '../node/builtins.ts';
+import { type Exchange, pathOf } from './exchange.ts';
 import type { BodyOptions, BodyReader } from './parse/request-body.ts';
+import { traceIdOf } from './parse/trace-id.ts';
+import type { AnyRoute } from './routes.ts';
 import type { Problem } from '../service/problems.ts';
 import type { Demand } from '../telemetry/recent-load.ts';
 
@@ -14,14 +17,29 @@ export interface ServedOperation {
   readonly problem: Problem | undefined;
 }
 
-/**
- * An HTTP request as the handlers see it. It reads directly from Node's message, so the path is exactly what
- * the client sent, and no URL or Headers object is built.
- */
+/** A request that has its response, as traces, the list of failures, the load and the audit log see it. */
+export interface Served {
+  readonly request: HttpRequest;
+  readonly route: AnyRoute | undefined;
+  readonly status: number;
+  readonly problem: Problem | undefined;
+  /** 0 for a problem or a stream. */
+  readonly responseBytes: number;
+}
+
+/** An HTTP request as the handlers see it, and what they and the middleware note about it. */
 export class HttpRequest {
-  /** Identifies the request in its response, the log and traces. `mount` sets it before the handler runs. */
-  traceId = '';
-  /** The authenticated client. `mount` sets it before the handler runs. */
+  readonly method: string;
+  readonly exchange: Exchange;
+  /** Undefined if the table has no route for the request. */
+  readonly route: AnyRoute | undefined;
+  /** The path with its escapes and dot segments untouched. */
+  readonly path: string;
+  /** The client's header, if it is valid. */
+  readonly traceparent: string | undefined;
+  /** Identifies the request in its response, the log and traces. */
+  readonly traceId: string;
+  /** The authenticated client. */
   principal: Principal = ANONYMOUS;
   /** The time that the request spent waiting for a change, which is not latency. */
   waitedMs = 0;
@@ -35,28 +53,27 @@ export class HttpRequest {
   demands: readonly Demand[] | undefined;
   /** The response is a listing that may lack keys. */
   isIncomplete = false;
-  /** The path with its escapes and dot segments untouched. */
-  readonly path: string;
-  private readonly incoming: IncomingMessage;
-  private readonly outgoing: ServerResponse;
+  /** Whether the response would be another for another `Origin`. */
+  variesByOrigin = false;
+  /** Ends the request's span, and returns whether the trace is kept. */
+  endTrace: ((served: Served) => boolean) | undefined;
+  /** Both are set by `end`. */
+  served: Served | undefined;
+  isTraced = false;
   private readonly bodyReader: BodyReader;
   private share: CapacityShare | undefined;
   private readBytes: number | undefined;
 
-  constructor(incoming: IncomingMessage, outgoing: ServerResponse, bodyReader: BodyReader) {
-    this.incoming = incoming;
-    this.outgoing = outgoing;
+  constructor(method: string, exchange: Exchange, route: AnyRoute | undefined, bodyReader: BodyReader) {
+    this.method = method;
+    this.exchange = exchange;
+    this.route = route;
     this.bodyReader = bodyReader;
-    this.path = pathOf(incoming);
-  }
-
-  get method(): string {
-    return this.incoming.method ?? '';
-  }
-
-  /** The peer's IP address, which may be a proxy's. */
-  get address(): string | undefined {
-    return this.incoming.socket.remoteAddress;
+    this.path = pathOf(exchange.target);
+    const traceparent = this.header('traceparent');
+    const clientTraceId = traceIdOf(traceparent);
+    this.traceparent = clientTraceId === undefined ? undefined : traceparent;
+    this.traceId = clientTraceId ?? newTraceId();
   }
 
   /** Who holds the request's bytes. Until its body is parsed, a request for several keys names no bucket. */
@@ -65,30 +82,26 @@ export class HttpRequest {
     return { caller: this.caller ?? '', bucket };
   }
 
-  get scheme(): string {
-    return 'encrypted' in this.incoming.socket ? 'https' : 'http';
-  }
-
   /** The query string, without the question mark. */
   get query(): string {
-    return this.incoming.url?.slice(this.path.length + 1) ?? '';
+    return this.exchange.target.slice(this.path.length + 1);
   }
 
   /** Returns a header by its lower-case name. Repeated headers are joined with ", ". */
   header(name: string): string | undefined {
-    const value = this.incoming.headers[name];
+    const value = this.exchange.headers[name];
     return typeof value === 'string' ? value : undefined;
   }
 
   /** In lower case. */
   get headerNames(): readonly string[] {
-    return Object.keys(this.incoming.headers);
+    return Object.keys(this.exchange.headers);
   }
 
   /** Returns the headers whose names start with the prefix, with the prefix removed. */
   headersWithPrefix(prefix: string): [name: string, value: string][] {
     const found: [string, string][] = [];
-    const { headers } = this.incoming;
+    const { headers } = this.exchange;
     for (const name in headers) {
       const value = headers[name];
       if (typeof value === 'string' && name.startsWith(prefix))
@@ -100,7 +113,7 @@ export class HttpRequest {
   /** Reads the body, or throws Refused if it exceeds `bytesMax` or the budget. */
   async body(bytesMax: number, options: BodyOptions): Promise<Uint8Array> {
     this.share ??= this.bodyReader.share(this.tenant);
-    const body = await this.bodyReader.read(this.incoming, bytesMax, this.share, options);
+    const body = await this.bodyReader.read(this.exchange, bytesMax, this.share, options);
     this.readBytes = body.length;
     return body;
   }
@@ -111,27 +124,17 @@ export class HttpRequest {
   }
 
   get isDisconnected(): boolean {
-    // Node ends its side as soon as it has read the end of the client's, and destroys the socket only later.
-    const { socket } = this.incoming;
-    return socket.destroyed || socket.writableEnded || this.outgoing.destroyed;
+    return this.exchange.isDisconnected;
   }
 
-  /** Calls the listener when the response has been sent, or the client has disconnected. */
-  onClose(listener: () => void): void {
-    this.outgoing.once('close', listener);
-  }
-
-  disconnect(): void {
-    this.incoming.socket.destroy();
-  }
-
-  /** Returns the body's bytes to the budget once the handler is done. */
-  release(): void {
+  /** Notes the response that is about to be built, and returns the body's bytes to the budget. */
+  end({ status, problem, responseBytes }: Omit<Served, 'request' | 'route'>): Served {
     this.share?.release();
+    this.served = { request: this, route: this.route, status, problem, responseBytes };
+    const { endTrace } = this;
+    // A response that cannot be built is followed by a problem.
+    this.endTrace = undefined;
+    this.isTraced ||= endTrace?.(this.served) === true;
+    return this.served;
   }
-}
-
-export function pathOf({ url = '' }: IncomingMessage): string {
-  const queryAt = url.indexOf('?');
-  return queryAt < 0 ? url : url.slice(0, queryAt);
 }

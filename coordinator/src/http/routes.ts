@@ -2,8 +2,8 @@ export const OBJECTS_PREFIX = '/v1/kv/';
 export const TOUCH_OBJECT_PREFIX = '/v1/touch/kv/';
 
 /**
- * All public routes. The app mounts this table and `/openapi.json` describes it; the compiler rejects a route
- * that lacks a handler or a description. HEAD is served by the GET handler.
+ * All public routes, as `/openapi.json`, logs and spans name them. The compiler rejects an `endpoint` that is not listed
+ * here, and a route that lacks a description. HEAD is served by the GET handler.
  */
 export const ROUTES = [
   { id: 'getObject', method: 'GET', path: '/v1/kv/{bucket}/{key}' },
@@ -62,8 +62,8 @@ export const ADMIN_ROUTES = [
   { id: 'clusterBackups', method: 'GET', path: '/v1/cluster-backups' },
 ] as const;
 
-export interface AnyRoute<Id extends string = string> {
-  readonly id: Id;
+export interface AnyRoute {
+  readonly id: string;
   readonly method: 'GET' | 'HEAD' | 'PUT' | 'PATCH' | 'DELETE' | 'POST';
   readonly path: string;
   /** The route needs no credentials. */
@@ -74,35 +74,8 @@ export interface AnyRoute<Id extends string = string> {
 
 export type ApiRoute = (typeof ROUTES)[number];
 export type RouteId = ApiRoute['id'];
+export type AdminRouteId = (typeof ADMIN_ROUTES)[number]['id'];
 
-/**
- * Finds routes by the raw path, so `/v1/kv/../admin` is an invalid key and not another route. Handlers parse the
- * parameters themselves: a route that has any covers every path below its fixed part.
- */
-export class Router<R extends AnyRoute = AnyRoute> {
-  private readonly entries: readonly { readonly route: R; covers(path: string): boolean }[];
-
-  constructor(routes: readonly R[]) {
-    this.entries = routes.map((route) => {
-      const [fixed = '', parameters] = route.path.split('/{');
-      const below = `${fixed}/`;
-      return {
-        route,
-        covers: (path) => path === fixed || (parameters !== undefined && path.startsWith(below)),
-      };
-    });
-  }
-
-  /** Returns the first route that matches. That of a GET also serves HEAD. */
-  find(method: string, path: string): R | undefined {
-    const wanted = method === 'HEAD' ? 'GET' : method;
-    return this.entries.find((entry) => entry.route.method === wanted && entry.covers(path))?.route;
-  }
-
-  /** Returns the methods that a path accepts, for a 405 or a preflight. Empty for an unknown path. */
-  methodsOf(path: string): readonly string[] {
-    const methods = new Set<string>();
-    for (const entry of this.entries) if (entry.covers(path)) methods.add(entry.route.method);
-    return [...(methods.has('GET') ? methods.add('HEAD') : methods)];
-  }
+export function isWrite(route: AnyRoute | undefined): boolean {
+  return route !== undefined && route.method !== 'GET' && route.isPreview !== true;
 }

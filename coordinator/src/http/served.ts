@@ -1,17 +1,19 @@
 import { type Problem, Refused, statusOf } from '../service/problems.ts';
 import type { RecordedFailure } from '../telemetry/recent-failures.ts';
 import { bucketInPath } from './parse/key-path.ts';
-import type { HttpRequest } from './request.ts';
-import type { AnyRoute } from './routes.ts';
+import { TRACE_HEADER } from './parse/trace-id.ts';
+import type { Context } from './context.ts';
+import type { Served } from './request.ts';
 
-/** A request whose handler has run, as traces, the list of failures, the load and the audit log see it. */
-export interface Served {
-  readonly request: HttpRequest;
-  readonly route: AnyRoute | undefined;
-  readonly status: number;
-  readonly problem: Problem | undefined;
-  /** 0 for a problem or a stream. */
-  readonly responseBytes: number;
+/**
+ * Returns how a request was served, for a middleware after its `next()`. A plain Hono handler or another middleware may
+ * have made the response without `respond`. The first call then ends the request, and adds the trace's id.
+ */
+export function finish(c: Context): Served {
+  const request = c.get('request');
+  if (request.served !== undefined) return request.served;
+  c.header(TRACE_HEADER, request.traceId);
+  return request.end({ status: c.res.status, problem: undefined, responseBytes: 0 });
 }
 
 /** Returns the bucket in the path, if the route has one and the name is valid, or that at which a transaction failed. */

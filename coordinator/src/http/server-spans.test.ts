@@ -8,7 +8,7 @@ import { requestTraceBuffer } from '../telemetry/request-trace-buffer.ts';
 import { RequestMetrics } from '../telemetry/request-metrics.ts';
 import { Admission } from '../core/admission/admission.ts';
 import { WaitingClients } from '../waiting-clients.ts';
-import type { AppOptions } from './app.ts';
+import type { AppOptions } from './app-options.ts';
 
 beforeEach(() => void vi.useFakeTimers({ toFake: ['performance'] }));
 afterEach(() => void vi.useRealTimers());

@@ -7,15 +7,12 @@ import type { RecordedFailure } from '../telemetry/recent-failures.ts';
 import { requestTraceBuffer } from '../telemetry/request-trace-buffer.ts';
 import { TraceBudget } from '../telemetry/trace-budget.ts';
 import { DEFAULT_TRACE_POLICY, type TracePolicy } from '../telemetry/trace-policy.ts';
-import type { HttpRequest } from './request.ts';
-import type { AnyRoute } from './routes.ts';
+import type { HttpRequest, Served } from './request.ts';
 import { isSampled, parentIdOf } from './parse/trace-id.ts';
-import { bucketNamedBy, type Served } from './served.ts';
+import { bucketNamedBy } from './served.ts';
 
 /** What is kept of a running request. */
 export interface OpenTrace {
-  /** The client's header, if it is valid. */
-  readonly traceparent: string | undefined;
   /** Undefined unless the request is sampled. */
   readonly span: Span | undefined;
   readonly traceBuffer: TraceBuffer;
@@ -39,16 +36,13 @@ export class ServerSpans {
   }
 
   /** Returns undefined if the request will have no trace, however it ends. */
-  begin(
-    request: HttpRequest,
-    route: AnyRoute | undefined,
-    traceparent: string | undefined,
-  ): OpenTrace | undefined {
+  begin(request: HttpRequest): OpenTrace | undefined {
+    const { route, traceparent } = request;
     const isParentSampled = traceparent === undefined ? undefined : isSampled(traceparent);
     if (this.tracer.sampler.shouldSample(request.traceId, isParentSampled))
-      return { traceparent, span: serverSpan(request, route, traceparent), traceBuffer: new TraceBuffer() };
+      return { span: serverSpan(request, traceparent), traceBuffer: new TraceBuffer() };
     if (this.policy.failuresPerSecond === 0 || route === undefined || route.isOpen === true) return undefined;
-    return { traceparent, span: undefined, traceBuffer: new TraceBuffer() };
+    return { span: undefined, traceBuffer: new TraceBuffer() };
   }
 
   /** Returns whether the request has a trace. `tookMs` includes deliberate waits. */
@@ -56,8 +50,7 @@ export class ServerSpans {
     const operations = trace.traceBuffer.close();
     const isHealthy = failures.length === 0 && tookMs - served.request.waitedMs < this.policy.slowMs;
     const span =
-      trace.span ??
-      (isHealthy ? undefined : this.lateSpan(trace, served, failures, tookMs, spanCount(operations)));
+      trace.span ?? (isHealthy ? undefined : this.lateSpan(served, failures, tookMs, spanCount(operations)));
     if (span === undefined) return false;
     if (!isHealthy) span.attributes['circlet.trouble'] = failures.length > 0 ? 'failed' : 'slow';
     if (this.policy.namesBuckets) span.attributes['circlet.buckets'] = bucketsOf(served);
@@ -76,7 +69,6 @@ export class ServerSpans {
   }
 
   private lateSpan(
-    { traceparent }: OpenTrace,
     { request, route }: Served,
     failures: readonly RecordedFailure[],
     tookMs: number,
@@ -88,35 +80,27 @@ export class ServerSpans {
       this.budget.take(`${route?.id} ${code}`, bucket, spans, nowMs),
     );
     // The client exports no unsampled span, and viewers show a trace with a missing parent as broken.
+    const { traceparent } = request;
     const parent = traceparent !== undefined && isSampled(traceparent) ? traceparent : undefined;
-    return hasRoom ? serverSpan(request, route, parent, nowMs - tookMs) : undefined;
+    return hasRoom ? serverSpan(request, parent, nowMs - tookMs) : undefined;
   }
 }
 
 /** Runs a handler so that the operations that it starts belong to the trace. */
-export function runIn<R>(
-  { span, traceBuffer }: OpenTrace,
-  handle: (request: HttpRequest) => R,
-  request: HttpRequest,
-): R {
+export function runIn<R>({ span, traceBuffer }: OpenTrace, handle: () => R): R {
   return span === undefined
-    ? requestTraceBuffer.run(traceBuffer, handle, request)
-    : requestSpan.run(span, () => requestTraceBuffer.run(traceBuffer, handle, request));
+    ? requestTraceBuffer.run(traceBuffer, handle)
+    : requestSpan.run(span, () => requestTraceBuffer.run(traceBuffer, handle));
 }
 
-function serverSpan(
-  request: HttpRequest,
-  route: AnyRoute | undefined,
-  traceparent: string | undefined,
-  beganMs?: number,
-): Span {
-  const { traceId } = request;
+function serverSpan(request: HttpRequest, traceparent: string | undefined, beganMs?: number): Span {
+  const { traceId, route } = request;
   const method = METHODS.has(request.method) ? request.method : '_OTHER';
   return begin(
     route === undefined ? method : nameOf(method, route.path),
     SpanKind.SERVER,
     traceparent === undefined ? { traceId } : { traceId, spanId: parentIdOf(traceparent), isRemote: true },
-    { 'http.request.method': method, 'url.scheme': request.scheme, 'http.route': route?.path },
+    { 'http.request.method': method, 'url.scheme': request.exchange.scheme, 'http.route': route?.path },
     beganMs,
   );
 }

@@ -7,7 +7,5 @@ export { isUtf8 } from 'node:buffer';
 export { hash, randomBytes } from 'node:crypto';
 export { existsSync, readFileSync } from 'node:fs';
 export { readFile } from 'node:fs/promises';
-export type { IncomingMessage, ServerResponse } from 'node:http';
-export type { Socket } from 'node:net';
 export { setTimeout as sleep } from 'node:timers/promises';
 export { crc32, gunzipSync } from 'node:zlib';

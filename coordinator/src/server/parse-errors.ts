@@ -1,6 +1,7 @@
 import { METHODS } from 'node:http';
+import type { App } from '../http/context.ts';
+import { methodsOf } from '../http/endpoint.ts';
 import type { ProblemWithHeaders } from '../http/problem-response.ts';
-import { Router, ROUTES } from '../http/routes.ts';
 import { unrouted } from '../http/unrouted.ts';
 
 /** An error from Node's HTTP parser. */
@@ -10,7 +11,7 @@ export interface ParserError extends Error {
 }
 
 /** Returns the problem to send before closing a connection whose bytes could not be parsed as a request. */
-export function parseErrorProblem({ code, rawPacket }: ParserError): ProblemWithHeaders {
+export function parseErrorProblem({ code, rawPacket }: ParserError, app: App): ProblemWithHeaders {
   switch (code) {
     case 'HPE_HEADER_OVERFLOW':
       return HEAD_TOO_LARGE;
@@ -28,7 +29,7 @@ export function parseErrorProblem({ code, rawPacket }: ParserError): ProblemWith
         headers: {},
       };
     case 'HPE_INVALID_METHOD':
-      return unknownMethod(rawPacket) ?? NOT_HTTP;
+      return unknownMethod(rawPacket, app) ?? NOT_HTTP;
     default:
       return NOT_HTTP;
   }
@@ -50,11 +51,9 @@ const NOT_HTTP: ProblemWithHeaders = {
 const REQUEST_LINE = /^([!#$%&'*+.^_`|~0-9A-Za-z-]+) (\/[^\s?]*)\S* HTTP\/1\.[01]\r\n/;
 
 /** Returns a 405 or 404 for a well-formed request whose method is not in the parser's fixed list. */
-function unknownMethod(packet: Buffer | undefined): ProblemWithHeaders | undefined {
+function unknownMethod(packet: Buffer | undefined, app: App): ProblemWithHeaders | undefined {
   const [, method = '', path] = REQUEST_LINE.exec(packet?.toString('latin1') ?? '') ?? [];
-  return path === undefined || METHODS.includes(method)
-    ? undefined
-    : unrouted(path, new Router(ROUTES).methodsOf(path));
+  return path === undefined || METHODS.includes(method) ? undefined : unrouted(path, methodsOf(app, path));
 }
 
 /** Returns the method of a request that could not be parsed, if the failing packet begins with one. */

@@ -4,10 +4,9 @@ import type {
   TopologyChangeResponse,
 } from '@circlet/coordinator/core/admin/operator-requests.ts';
 import { createAdminApp } from '@circlet/coordinator/http/admin-app.ts';
-import type { App } from '@circlet/coordinator/http/mount.ts';
+import type { App } from '@circlet/coordinator/http/context.ts';
 import { clusterView } from '@circlet/coordinator/service/cluster-view.ts';
 import type { AdminPort } from '@circlet/coordinator/service/port.ts';
-import { inProcess } from '@circlet/coordinator/testing/in-process.ts';
 import type { World } from '../world/world.ts';
 import { inVirtualTime } from './simulated-http.ts';
 
@@ -22,7 +21,7 @@ export class SimulatedAdmin {
     this.world = world;
     const port = portOf(world, coordinator);
     const buckets = { readAll: () => Promise.resolve([]) };
-    this.app = inProcess(createAdminApp({ port, buckets, draining: () => false, log: () => undefined }));
+    this.app = createAdminApp({ port, buckets, draining: () => false, log: () => undefined });
   }
 
   async plan(change: ChangeRequest): Promise<ChangePlan | string> {

@@ -387,7 +387,7 @@ describe('the admin and public listeners', () => {
   );
 
   it.each([
-    ['PUT', '/v1/changes', 'GET, POST, DELETE, HEAD'],
+    ['PUT', '/v1/changes', 'GET, HEAD, POST, DELETE'],
     ['GET', `/v1/changes/${HEX}`, 'POST'],
     ['DELETE', `/v1/changes/${HEX}`, 'POST'],
   ])('%s %s is a 405 on the admin listener', async (method, path, allow) => {

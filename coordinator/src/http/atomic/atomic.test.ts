@@ -561,9 +561,9 @@ it('a listed origin may PATCH an atomic key and read its revision', async () => 
   const preflight = await send(test, 'OPTIONS', {
     headers: { origin, 'access-control-request-method': 'PATCH' },
   });
-  expect(preflight.headers.get('access-control-allow-methods')).toBe('GET, HEAD, PUT, PATCH, DELETE');
+  expect(preflight.headers.get('access-control-allow-methods')).toBe('GET,HEAD,PUT,PATCH,DELETE');
   const { headers } = await send(test, 'PATCH', { headers: { origin } });
-  expect(headers.get('access-control-expose-headers')).toContain('ETag, Circlet-ETag, Circlet-Revision');
+  expect(headers.get('access-control-expose-headers')).toBe('*');
 });
 
 describe('a listing of atomic keys', () => {

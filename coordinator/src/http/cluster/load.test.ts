@@ -6,7 +6,7 @@ import { testApp } from '../../../testing/app.ts';
 import { parseAccess } from '../../auth/access-file.ts';
 import { Authenticator } from '../../auth/authenticator.ts';
 import { Admission } from '../../core/admission/admission.ts';
-import type { AppOptions } from '../app.ts';
+import type { AppOptions } from '../app-options.ts';
 import { AuditLog } from '../audit-log.ts';
 
 const ALL = [{ buckets: ['*'], may: ['read', 'write', 'list', 'admin'] }];

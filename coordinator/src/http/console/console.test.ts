@@ -1,17 +1,19 @@
 import { gunzipSync, gzipSync } from 'node:zlib';
+import type { LogEvent } from '@circlet/shared/host/machine.ts';
 import { describe, expect, it, vi } from 'vitest';
 import { testApp } from '../../../testing/app.ts';
-import { mountConsole, type MountConsoleOptions } from './console.ts';
+import { consoleRoutes, type ConsoleRoutesOptions } from './console.ts';
 
 const pack = (text: string) => gzipSync(text).toString('base64');
 
-function withConsole(options: Partial<MountConsoleOptions> = {}) {
-  const { app, log, options: appOptions } = testApp();
-  const loadFiles = vi.fn<MountConsoleOptions['loadFiles']>(async () => ({
+function withConsole(options: Partial<ConsoleRoutesOptions> = {}) {
+  const log: LogEvent[] = [];
+  const loadFiles = vi.fn<ConsoleRoutesOptions['loadFiles']>(async () => ({
     'index.html': pack('page'),
     'assets/a-1.js': pack('script'),
   }));
-  mountConsole(app, { needsToken: false, loadFiles, log: appOptions.log, ...options });
+  const routes = consoleRoutes({ needsToken: false, loadFiles, log: (event) => log.push(event), ...options });
+  const { app } = testApp({ addPages: (pages) => pages.route('/', routes) });
   const get = async (path: string, headers: Record<string, string> = {}) =>
     await app.request(path, { headers });
   return { app, get, loadFiles, log };

@@ -1,10 +1,10 @@
 import type { ConsoleSettings } from '@circlet/shared/api/console.ts';
-import { newTraceId } from '@circlet/otel/traces/span.ts';
 import type { LogEvent } from '@circlet/shared/host/machine.ts';
-import type { App } from '../mount.ts';
-import { TRACE_HEADER } from '../parse/trace-id.ts';
-import { type Reply, toResponse, uncachedReply } from '../reply.ts';
-import { type PackedFiles, StaticFiles, wants } from './static-files.ts';
+import { Hono } from 'hono';
+import { accepts } from 'hono/accepts';
+import { type Context, type Env, respond } from '../context.ts';
+import { type Reply, uncachedReply } from '../reply.ts';
+import { type PackedFiles, StaticFiles } from './static-files.ts';
 
 export interface ConsoleOptions {
   readonly devControls?: boolean | undefined;
@@ -12,7 +12,7 @@ export interface ConsoleOptions {
   readonly jaegerUrl?: string | undefined;
 }
 
-export interface MountConsoleOptions extends ConsoleOptions {
+export interface ConsoleRoutesOptions extends ConsoleOptions {
   readonly needsToken: boolean;
   readonly loadFiles: () => Promise<PackedFiles>;
   readonly log: (event: LogEvent) => void;
@@ -46,9 +46,9 @@ const SECURITY_HEADERS = {
 
 /**
  * Serves the web console at `/console`, and sends a browser at `/` there. The files hold no data, so they need
- * no token. These routes are not in the API's route table, so its requests never look at them.
+ * no token.
  */
-export function mountConsole(app: App, options: MountConsoleOptions): void {
+export function consoleRoutes(options: ConsoleRoutesOptions): Hono<Env> {
   const { needsToken, devControls = false, localTraces = false, jaegerUrl = null } = options;
   const settings: ConsoleSettings = { needsToken, devControls, localTraces, jaegerUrl };
   let loading: Promise<StaticFiles | undefined> | undefined;
@@ -61,22 +61,25 @@ export function mountConsole(app: App, options: MountConsoleOptions): void {
     }
   };
 
-  app.get('/', (c) =>
-    wants(c.req.header('accept'), 'text/html') ? respond(REDIRECT, c.req.method) : c.notFound(),
-  );
-  app.get(`${BASE}/settings.json`, (c) => respond(uncachedReply(200, settings), c.req.method));
+  const app = new Hono<Env>();
+  app.get('/', (c) => {
+    const type = accepts(c, { header: 'Accept', supports: ['text/html'], default: '' });
+    return type === 'text/html' ? secured(c, REDIRECT) : c.notFound();
+  });
+  app.get(`${BASE}/settings.json`, (c) => secured(c, uncachedReply(200, settings)));
   app.get(`${BASE}/*`, async (c) => {
     // A failure is kept too: otherwise every request, which needs no token, would start a compiler.
     const files = await (loading ??= load());
-    if (files === undefined) return respond(UNAVAILABLE, c.req.method);
+    if (files === undefined) return secured(c, UNAVAILABLE);
     const path = c.req.path.slice(BASE.length + 1);
     // A client whose URL ends in /console would take the page for a stored value.
     if (`/${path}`.includes('/v1/')) return await c.notFound();
     // Every other path is a deep link, which the page resolves.
     const name = path.startsWith('assets/') ? path : 'index.html';
-    const reply = files.reply(name, (header) => c.req.header(header));
-    return reply === undefined ? await c.notFound() : respond(reply, c.req.method);
+    const reply = files.reply(name, c);
+    return reply === undefined ? await c.notFound() : secured(c, reply);
   });
+  return app;
 }
 
 const REDIRECT: Reply = {
@@ -91,7 +94,6 @@ const UNAVAILABLE: Reply = {
   body: 'The console could not be compiled; the log event console_unavailable says why. Run npm ci and restart.\n',
 };
 
-function respond(reply: Reply, method: string): Response {
-  const headers = { ...reply.headers, ...SECURITY_HEADERS, [TRACE_HEADER]: newTraceId() };
-  return toResponse({ ...reply, headers }, method === 'HEAD');
+function secured(c: Context, reply: Reply): Response {
+  return respond(c, { ...reply, headers: { ...reply.headers, ...SECURITY_HEADERS } });
 }

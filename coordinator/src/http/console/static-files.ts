@@ -1,4 +1,6 @@
+import { accepts } from 'hono/accepts';
 import { gunzipSync, hash } from '../../node/builtins.ts';
+import type { Context } from '../context.ts';
 import type { Reply } from '../reply.ts';
 
 /** The gzipped content of each file in base64, by its path. */
@@ -31,7 +33,7 @@ export class StaticFiles {
   }
 
   /** Returns undefined if there is no such file. */
-  reply(name: string, header: (name: string) => string | undefined): Reply | undefined {
+  reply(name: string, c: Context): Reply | undefined {
     const file = this.files.get(name);
     if (file === undefined) return undefined;
     const caching = {
@@ -40,19 +42,12 @@ export class StaticFiles {
       ETag: file.etag,
       Vary: 'Accept-Encoding',
     };
-    if (header('if-none-match')?.includes(file.etag)) return { status: 304, headers: caching, body: null };
+    if (c.req.header('if-none-match')?.includes(file.etag))
+      return { status: 304, headers: caching, body: null };
     const type = CONTENT_TYPES[name.slice(name.lastIndexOf('.') + 1)] ?? 'application/octet-stream';
     const headers = { ...caching, 'Content-Type': type };
-    return wants(header('accept-encoding'), 'gzip')
+    return accepts(c, { header: 'Accept-Encoding', supports: ['gzip'], default: '' }) === 'gzip'
       ? { status: 200, headers: { ...headers, 'Content-Encoding': 'gzip' }, body: file.gzipped }
       : { status: 200, headers, body: file.plain };
   }
-}
-
-/** Returns whether an `Accept` or `Accept-Encoding` header names this choice, with a quality above zero. */
-export function wants(header: string | undefined, choice: string): boolean {
-  return (header ?? '').split(',').some((item) => {
-    const [name, ...parameters] = item.split(';').map((part) => part.trim().toLowerCase());
-    return name === choice && !parameters.some((parameter) => /^q=0(?:\.0*)?$/.test(parameter));
-  });
 }

@@ -52,11 +52,6 @@ describe.each<[string, string, Reconcile | undefined, string, string]>([
   });
 });
 
-it('a page of a listed origin can read Circlet-Conflict', async () => {
-  const { headers } = await (await twoValues('siblings')).request(KEY, { headers: { origin: ORIGIN } });
-  expect(headers.get('access-control-expose-headers')?.split(', ')).toContain('Circlet-Conflict');
-});
-
 it('a response with one value has no Circlet-Conflict', async () => {
   const { status, headers } = await (await twoValues('lww')).request(KEY);
   expect(status).toBe(200);

@@ -354,7 +354,8 @@ describe('HEAD', () => {
     const head = await test.app.request(PATH, { method: 'HEAD', headers });
     expect(`${head.status}`).toBe(kind);
     expect(await head.text()).toBe('');
-    const { 'content-length': stated, 'content-type': type, ...others } = Object.fromEntries(head.headers);
+    const { 'content-type': type, ...others } = Object.fromEntries(head.headers);
+    const stated = others['content-length'];
     const { 'content-type': wantedType, ...wanted } = Object.fromEntries(read.headers);
     for (const responseHeaders of [others, wanted])
       responseHeaders['circlet-trace-id'] = 'differs per request';

@@ -114,7 +114,7 @@ export class LockHandler {
       // A request that may not wait can still have a free lock.
       ending = error;
     }
-    request.onClose(() => end(new Refused(LOCK_HELD), false));
+    request.exchange.onClose(() => end(new Refused(LOCK_HELD), false));
     const check = (): void =>
       void this.checkClient(request, name).catch((error: unknown) => end(error, false));
     const timer = setInterval(check, HEARTBEAT_MS);

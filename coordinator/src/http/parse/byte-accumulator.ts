@@ -41,4 +41,4 @@ export class ByteAccumulator {
   }
 }
 
-export const NO_PREFIX: Uint8Array = new Uint8Array(0);
+const NO_PREFIX: Uint8Array = new Uint8Array(0);

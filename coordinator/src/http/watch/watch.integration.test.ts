@@ -11,7 +11,7 @@ import { Authenticator, type Issuer } from '../../auth/authenticator.ts';
 import type { WatchChange } from '../../core/watch/contract.ts';
 import { serveHttp } from '../../server/server.ts';
 import { RequestMetrics } from '../../telemetry/request-metrics.ts';
-import type { AppOptions } from '../app.ts';
+import type { AppOptions } from '../app-options.ts';
 import { atomicKeyOf, keyOfText } from '../parse/key-path.ts';
 
 const POLL = { interval: 2, timeout: 10_000 };

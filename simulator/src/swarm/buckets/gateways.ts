@@ -4,11 +4,10 @@ import type { ListRequest, ListResponse } from '@circlet/coordinator/core/list/p
 import type { ClientResponse } from '@circlet/coordinator/core/responses.ts';
 import { createApp } from '@circlet/coordinator/http/app.ts';
 import { clusterView } from '@circlet/coordinator/service/cluster-view.ts';
-import type { App } from '@circlet/coordinator/http/mount.ts';
+import type { App } from '@circlet/coordinator/http/context.ts';
 import type { Submission } from '@circlet/coordinator/service/port.ts';
 import { latin1 } from '@circlet/shared/codec/bytes.ts';
 import { splitKey } from '@circlet/shared/ring/key.ts';
-import { inProcess } from '@circlet/coordinator/testing/in-process.ts';
 import type { Story } from '../../scenarios/story.ts';
 import type { World } from '../../world/world.ts';
 
@@ -137,7 +136,7 @@ export class Gateways {
       draining: () => false,
       log: () => undefined,
     });
-    const gateway: Gateway = { deaths, app: inProcess(app), knowsBuckets: false, degradedReads: new Map() };
+    const gateway: Gateway = { deaths, app: app, knowsBuckets: false, degradedReads: new Map() };
     this.gateways.set(via, gateway);
     return gateway;
   }

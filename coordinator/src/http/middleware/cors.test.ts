@@ -1,7 +1,7 @@
 import { describe, expect, it } from 'vitest';
-import { parseAccess } from '../auth/access-file.ts';
-import { Authenticator } from '../auth/authenticator.ts';
-import { testApp } from '../../testing/app.ts';
+import { parseAccess } from '../../auth/access-file.ts';
+import { Authenticator } from '../../auth/authenticator.ts';
+import { testApp } from '../../../testing/app.ts';
 
 const ORIGIN = 'https://app.example.org';
 const corsOrigins = ['http://localhost:5173', ORIGIN];
@@ -40,7 +40,7 @@ describe('with --cors-origins', () => {
     expect(response.status).toBe(204);
     expect(corsHeaders(response)).toMatchObject({
       'access-control-allow-origin': ORIGIN,
-      'access-control-allow-methods': 'GET, HEAD, PUT, DELETE',
+      'access-control-allow-methods': 'GET,HEAD,PUT,DELETE',
       'access-control-allow-headers': REQUESTED_HEADERS,
     });
   });
@@ -55,9 +55,13 @@ describe('with --cors-origins', () => {
     const { app } = testApp({ corsOrigins });
     await app.request(KEY, { method: 'PUT', body: 'v', headers: { 'circlet-meta-source': 'web' } });
     const { headers } = await app.request(KEY, { headers: { origin: ORIGIN } });
-    expect(headers.get('access-control-expose-headers')?.split(', ')).toEqual(
-      expect.arrayContaining(['Circlet-Context', 'ETag', 'Circlet-Meta-source', 'Circlet-Trace-Id']),
-    );
+    expect(Object.fromEntries(headers)).toMatchObject({
+      'access-control-expose-headers': '*',
+      'circlet-context': expect.any(String),
+      'circlet-meta-source': 'web',
+      'content-length': '1',
+      vary: 'Origin',
+    });
   });
 
   it.each(['http://app.example.org', `${ORIGIN}:8443`, `${ORIGIN}.example.com`, 'null'])(

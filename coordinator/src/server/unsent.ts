@@ -1,9 +1,10 @@
+import type { ServerResponse } from 'node:http';
+import type { Socket } from 'node:net';
 import { SMALL_BYTES_MAX } from '@circlet/shared/protocol/limits.ts';
-import type { ServerResponse, Socket } from '../node/builtins.ts';
 import type { Admission } from '../core/admission/admission.ts';
 import { CapacityShare } from '../core/admission/capacity.ts';
-import { isStream, type Reply } from './reply.ts';
-import type { HttpRequest } from './request.ts';
+import type { Tenant } from '../core/admission/tenant.ts';
+import { isStream, type Reply } from '../http/reply.ts';
 
 /** A response that is still unsent after this long may have to make room for others. */
 const STALLED_MS = 2_000;
@@ -24,18 +25,18 @@ export class UnsentResponses {
   }
 
   /** Returns whether a finished response must be dropped, even after stalled clients have made room. */
-  isOverBudget({ body }: Reply, request: HttpRequest, outgoing: ServerResponse): boolean {
+  isOverBudget(body: Reply['body'], request: { readonly tenant: Tenant }, outgoing: ServerResponse): boolean {
     if (!isCounted(body, outgoing) || this.admission.hasRoomForResponse(request.tenant)) return false;
     this.makeRoom();
     return !this.admission.hasRoomForResponse(request.tenant);
   }
 
-  /** Counts the reply against the budget until it is sent, and returns the reply to send. */
-  hold(reply: Reply, request: HttpRequest, outgoing: ServerResponse): Reply {
+  /** Counts a body against the budget until it is sent, and returns the body to send. */
+  hold(given: Reply['body'], request: { readonly tenant: Tenant }, outgoing: ServerResponse): Reply['body'] {
     const { socket } = outgoing.req;
-    if (!isCounted(reply.body, outgoing) || socket.destroyed) return reply;
+    if (!isCounted(given, outgoing) || socket.destroyed) return given;
     // Encode now: a socket would keep both the string and its encoding until they are written.
-    const body = typeof reply.body === 'string' ? Buffer.from(reply.body) : reply.body;
+    const body = typeof given === 'string' ? Buffer.from(given) : given;
     const share = new CapacityShare(this.admission.responses, request.tenant);
     share.add(body.length);
     const shares = this.sharesOf(socket).add(share);
@@ -44,7 +45,7 @@ export class UnsentResponses {
       this.release(share);
       shares.delete(share);
     });
-    return { ...reply, body };
+    return body;
   }
 
   /**

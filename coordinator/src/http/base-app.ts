@@ -1,0 +1,94 @@
+import { Hono } from 'hono';
+import { HTTPException } from 'hono/http-exception';
+import type { Admission } from '../core/admission/admission.ts';
+import { countBodyBytes } from '../node/heap.ts';
+import { forMethod, problemOf, Refused, statusOf } from '../service/problems.ts';
+import { type Env, respond } from './context.ts';
+import { methodsOf, routeOf } from './endpoint.ts';
+import { pathOf, webExchange } from './exchange.ts';
+import { withWarning } from './kv/warnings.ts';
+import { unknownHeaderWarning } from './parse/ignored.ts';
+import { explainRewrittenTag } from './parse/preconditions.ts';
+import { BodyReader } from './parse/request-body.ts';
+import { TRACE_HEADER, TRACED_HEADER } from './parse/trace-id.ts';
+import type { ProblemReporter } from './problem-reporter.ts';
+import type { HandlerResult } from './problem-response.ts';
+import { lengthOf, type Reply, toResponse } from './reply.ts';
+import { HttpRequest, type Served } from './request.ts';
+import { isWrite } from './routes.ts';
+import { failuresOf, finish } from './served.ts';
+import { unrouted } from './unrouted.ts';
+
+export interface BaseAppOptions {
+  readonly admission: Admission;
+  readonly reporter: ProblemReporter;
+  readonly draining: () => boolean;
+}
+
+/** Returns an application without routes, in which each error and each unknown path becomes a problem response. */
+export function baseApp(options: BaseAppOptions): Hono<Env> {
+  const { admission, reporter } = options;
+  const bodyReader = new BodyReader(admission);
+  const responder: Env['Variables']['respond'] = (request, result) => responseOf(request, result, options);
+  const app = new Hono<Env>({ getPath: (request, given) => rawPath(request, given?.env) });
+  app.use(async (c, next) => {
+    const exchange = c.env?.exchange ?? webExchange(c.req.raw);
+    c.set('request', new HttpRequest(c.req.method, exchange, routeOf(c), bodyReader));
+    c.set('respond', responder);
+    await next();
+    finish(c);
+  });
+  app.notFound((c) => respond(c, unrouted(c.get('request').path, methodsOf(app, c.req.path))));
+  app.onError((error, c) => {
+    if (error instanceof HTTPException) return error.getResponse();
+    if (error instanceof Refused) return respond(c, { problem: error.problem, headers: {} });
+    const { method, traceId } = c.get('request');
+    reporter.alarm('http_handler_failed', error, traceId);
+    const kind = method === 'GET' || method === 'HEAD' ? 'get' : 'write';
+    return respond(c, { problem: problemOf({ code: 'internal', outcome: undefined }, kind), headers: {} });
+  });
+  return app;
+}
+
+/** Hono routes by the path as it was sent, so `/v1/kv/../cluster` is an invalid key and not another route. */
+function rawPath(request: Request, env: Env['Bindings'] | undefined): string {
+  const path = env?.exchange === undefined ? new URL(request.url).pathname : pathOf(env.exchange.target);
+  // An absolute URL matches no route, but must still match the middleware.
+  return path.startsWith('/') ? path : `/${path}`;
+}
+
+/**
+ * Builds a response once, with all its headers. A middleware that added to it afterwards would turn the headers into a
+ * `Headers` object and the body into a stream, at a good part of the cost of a get.
+ */
+function responseOf(
+  request: HttpRequest,
+  own: HandlerResult,
+  { reporter, draining }: BaseAppOptions,
+): Response {
+  const { route, method, exchange } = request;
+  const result = isWrite(route) ? own : withWarning(unknownHeaderWarning(request), own);
+  let reply: Reply;
+  let served: Served;
+  if ('problem' in result) {
+    const problem =
+      route?.isPreview === true
+        ? result.problem
+        : forMethod(method, explainRewrittenTag(request, result.problem));
+    served = request.end({ status: statusOf(problem), problem, responseBytes: 0 });
+    const told = request.isTraced ? { ...problem, traced: true as const } : problem;
+    reply = reporter.reply(request, route?.id ?? 'none', told, result.headers);
+  } else {
+    served = request.end({ status: result.status, problem: undefined, responseBytes: lengthOf(result.body) });
+    reply = result;
+  }
+  // A handler's headers may be shared between replies, so add to a copy.
+  const headers = Object.assign({}, reply.headers);
+  headers[TRACE_HEADER] = request.traceId;
+  if (request.isTraced || failuresOf(served).length > 0) headers[TRACED_HEADER] = `${request.isTraced}`;
+  if (request.variesByOrigin) headers['Vary'] = 'Vary' in headers ? `${headers['Vary']}, Origin` : 'Origin';
+  if (draining()) headers['Connection'] = 'close';
+  const body = exchange.hold(reply.body, request);
+  countBodyBytes(Number(request.header('content-length') ?? 0) + lengthOf(body));
+  return toResponse({ status: reply.status, headers, body });
+}

@@ -1,0 +1,33 @@
+import type { Context as HonoContext, Hono, MiddlewareHandler } from 'hono';
+import type { Admission } from '../core/admission/admission.ts';
+import type { Exchange } from './exchange.ts';
+import type { HandlerResult } from './problem-response.ts';
+import type { HttpRequest } from './request.ts';
+
+/** What Hono's context holds, in the public and in the admin application. */
+export interface Env {
+  /** Only the server passes an exchange. */
+  readonly Bindings: { readonly exchange?: Exchange };
+  readonly Variables: {
+    readonly request: HttpRequest;
+    readonly respond: (request: HttpRequest, result: HandlerResult) => Response;
+  };
+}
+
+export type Context = HonoContext<Env>;
+export type Middleware = MiddlewareHandler<Env>;
+
+/** The application while routes beside the API are added to it. */
+export type Pages = Hono<Env>;
+
+export type App = Hono<Env> & {
+  /** The server counts waiting requests and unsent responses against it. */
+  readonly admission: Admission;
+  /** Writes the audit lines and spans that are still held back. Call it after the last response. */
+  flush(): void;
+};
+
+/** Turns a reply or a problem into the response, with the headers that every response has. */
+export function respond(c: Context, result: HandlerResult): Response {
+  return c.get('respond')(c.get('request'), result);
+}
