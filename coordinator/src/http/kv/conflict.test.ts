@@ -5,7 +5,6 @@ import { testApp } from '../../../testing/app.ts';
 import { readMultipart } from '../../../testing/multipart.ts';
 
 const KEY = '/v1/kv/b/k';
-const ORIGIN = 'https://app.example.org';
 const json = (method: string, body: unknown) => ({
   method,
   headers: { 'content-type': 'application/json' },
@@ -14,7 +13,7 @@ const json = (method: string, body: unknown) => ({
 
 /** A key with two values, in a bucket with this `reconcile` property. */
 async function twoValues(reconcile: string, module?: Reconcile) {
-  const { app } = testApp({ corsOrigins: [ORIGIN], reconcilers: { names: ['cart'], get: () => module } });
+  const { app } = testApp({ reconcilers: { names: ['cart'], get: () => module } });
   await app.request('/v1/buckets/b', json('PUT', { reconcile }));
   for (const body of ['red', 'blue']) await app.request(KEY, { method: 'PUT', body });
   return app;
