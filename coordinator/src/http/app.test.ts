@@ -6,6 +6,8 @@ import { parseAccess } from '../auth/access-file.ts';
 import { Authenticator } from '../auth/authenticator.ts';
 import { methodsOf, routeOf } from './endpoint.ts';
 import { consoleRoutes } from './console/console.ts';
+import { respond } from './context.ts';
+import { uncachedReply } from './reply.ts';
 import { ADMIN_ROUTES, ROUTES } from './routes.ts';
 
 const TRACE = '4bf92f3577b34da6a3ce929d0e0e4736';
@@ -57,6 +59,14 @@ describe('the application', () => {
     expect((await app.request('/v1/kv/b/k', { headers: { authorization: 'Bearer secret' } })).status).toBe(
       404,
     );
+  });
+
+  it('a page beside the API gets no warning of a header of its own', async () => {
+    const { app } = testApp({
+      addPages: (pages) => pages.get('/page', (c) => respond(c, uncachedReply(200, {}))),
+    });
+    const { headers } = await app.request('/page', { headers: { 'circlet-dev': '1' } });
+    expect(headers.get('circlet-warning')).toBeNull();
   });
 
   it('a handler that the table lacks needs a token all the same', async () => {

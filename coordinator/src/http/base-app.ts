@@ -67,7 +67,8 @@ function responseOf(
   { reporter, draining }: BaseAppOptions,
 ): Response {
   const { route, method, exchange } = request;
-  const result = isWrite(route) ? own : withWarning(unknownHeaderWarning(request), own);
+  const result =
+    route === undefined || isWrite(route) ? own : withWarning(unknownHeaderWarning(request), own);
   let reply: Reply;
   let served: Served;
   if ('problem' in result) {

@@ -1,3 +1,4 @@
+import { assert } from '@circlet/shared/assert.ts';
 import type { Tenant } from '../core/admission/tenant.ts';
 import type { Reply } from './reply.ts';
 
@@ -27,8 +28,11 @@ export interface Exchange {
   makeRoom(): boolean;
 }
 
+export const BODY_IS_UNREAD = "a middleware reads the body only with c.get('request').body()";
+
 /** A request without a socket, as from `app.request()`. Its signal stands for the connection. */
-export function webExchange({ url, headers, body, signal }: Request): Exchange {
+export function webExchange(request: Request): Exchange {
+  const { url, headers, body, signal } = request;
   const { protocol, pathname, search } = new URL(url);
   const isChunked = body !== null && !headers.has('content-length');
   let isCutOff = false;
@@ -44,7 +48,10 @@ export function webExchange({ url, headers, body, signal }: Request): Exchange {
     get isDisconnected() {
       return isCutOff || signal.aborted;
     },
-    readBody: (onChunk, onEnd) => void read(onChunk).then(onEnd, () => onEnd(false)),
+    readBody: (onChunk, onEnd) => {
+      assert(body?.locked !== true && !request.bodyUsed, BODY_IS_UNREAD);
+      void read(onChunk).then(onEnd, () => onEnd(false));
+    },
     onClose: (listener) => signal.addEventListener('abort', listener),
     disconnect: () => void (isCutOff = true),
     isOverBudget: () => false,

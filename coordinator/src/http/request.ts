@@ -4,7 +4,7 @@ import { ANONYMOUS, type Principal } from '../auth/principal.ts';
 import type { CapacityShare } from '../core/admission/capacity.ts';
 import type { Tenant } from '../core/admission/tenant.ts';
 import { type Exchange, pathOf } from './exchange.ts';
-import type { BodyOptions, BodyReader } from './parse/request-body.ts';
+import type { BodyOptions, BodyReader, BodySource } from './parse/request-body.ts';
 import { traceIdOf } from './parse/trace-id.ts';
 import type { AnyRoute } from './routes.ts';
 import type { Problem } from '../service/problems.ts';
@@ -62,7 +62,7 @@ export class HttpRequest {
   isTraced = false;
   private readonly bodyReader: BodyReader;
   private share: CapacityShare | undefined;
-  private readBytes: number | undefined;
+  private read: { readonly bytes: Uint8Array; readonly prefixBytes: number } | undefined;
 
   constructor(method: string, exchange: Exchange, route: AnyRoute | undefined, bodyReader: BodyReader) {
     this.method = method;
@@ -110,17 +110,22 @@ export class HttpRequest {
     return found;
   }
 
-  /** Reads the body, or throws Refused if it exceeds `bytesMax` or the budget. */
-  async body(bytesMax: number, options: BodyOptions): Promise<Uint8Array> {
+  /** Reads the body, or throws Refused if it exceeds `bytesMax` or the budget. A handler may call it after a middleware. */
+  async body(bytesMax: number, options: BodyOptions = {}): Promise<Uint8Array> {
     this.share ??= this.bodyReader.share(this.tenant);
-    const body = await this.bodyReader.read(this.exchange, bytesMax, this.share, options);
-    this.readBytes = body.length;
-    return body;
+    const earlier = this.read?.bytes.subarray(this.read.prefixBytes);
+    const source: BodySource =
+      earlier === undefined
+        ? this.exchange
+        : { headers: this.exchange.headers, readBody: (onChunk, onEnd) => onEnd(onChunk(earlier)) };
+    const bytes = await this.bodyReader.read(source, bytesMax, this.share, options);
+    this.read = { bytes, prefixBytes: options.prefix?.length ?? 0 };
+    return bytes;
   }
 
   /** The size of the body. Of one that was not read, a client can claim any size, so that is limited. */
   get bodyBytes(): number {
-    return this.readBytes ?? Math.min(Number(this.header('content-length') ?? 0), VALUE_BYTES_MAX);
+    return this.read?.bytes.length ?? Math.min(Number(this.header('content-length') ?? 0), VALUE_BYTES_MAX);
   }
 
   get isDisconnected(): boolean {

@@ -1,6 +1,7 @@
 import type { IncomingMessage, ServerResponse } from 'node:http';
+import { assert } from '@circlet/shared/assert.ts';
 import type { Tenant } from '../core/admission/tenant.ts';
-import type { Exchange } from '../http/exchange.ts';
+import { BODY_IS_UNREAD, type Exchange } from '../http/exchange.ts';
 import type { Reply } from '../http/reply.ts';
 import type { UnsentResponses } from './unsent.ts';
 
@@ -42,6 +43,7 @@ export class NodeExchange implements Exchange {
   /** It discards the rest of a refused body, so that the connection stays usable. */
   readBody(onChunk: (chunk: Uint8Array) => boolean, onEnd: (isComplete: boolean) => void): void {
     const { incoming } = this;
+    assert(!incoming.readableDidRead, BODY_IS_UNREAD);
     const { 'content-length': length = '0', 'transfer-encoding': encoding } = incoming.headers;
     // Node ends a request without a body before it is read (`optimizeEmptyRequests`).
     if (incoming.readableEnded) return onEnd(Number(length) === 0 && encoding === undefined);

@@ -87,7 +87,7 @@ function takesNo(part: string, advice: string): string {
 
 async function refuseBody(request: HttpRequest, advice: string): Promise<void> {
   try {
-    await request.body(EMPTY_BODY_BYTES_MAX, {});
+    await request.body(EMPTY_BODY_BYTES_MAX);
   } catch (error) {
     if (!(error instanceof Refused && error.problem.code === 'value_too_large')) throw error;
     throw invalidParameter('body', takesNo('body', advice));
