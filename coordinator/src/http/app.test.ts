@@ -39,7 +39,7 @@ describe('the application', () => {
     expect(app.router.name).toBe('SmartRouter + RegExpRouter');
   });
 
-  it('it stores a streamed body without a socket, and stops reading an endless one', async () => {
+  it('a streamed body is stored without a socket, and an endless one is refused', async () => {
     const { app } = testApp();
     const put = (body: ReadableStream) =>
       app.fetch(new Request('http://any/v1/kv/b/k', { method: 'PUT', body, duplex: 'half' }));

@@ -1,4 +1,5 @@
 import type { Context as HonoContext, Hono, MiddlewareHandler } from 'hono';
+import type { HonoBase } from 'hono/hono-base';
 import type { Admission } from '../core/admission/admission.ts';
 import type { Exchange } from './exchange.ts';
 import type { HandlerResult } from './problem-response.ts';
@@ -16,6 +17,9 @@ export interface Env {
 
 export type Context = HonoContext<Env>;
 export type Middleware = MiddlewareHandler<Env>;
+
+/** A sub-application, with the routes of one resource. */
+export type Resource = HonoBase<Env>;
 
 /** The application while routes beside the API are added to it. */
 export type Pages = Hono<Env>;

@@ -29,7 +29,7 @@ export function endpoint(id: RouteId | AdminRouteId, handler: Handler): HonoHand
     : handler;
   const serve = async (c: Context): Promise<Response> => {
     const request = c.get('request');
-    const { exchange, method } = request;
+    const { exchange } = request;
     let result: HandlerResult;
     do {
       try {
@@ -40,10 +40,10 @@ export function endpoint(id: RouteId | AdminRouteId, handler: Handler): HonoHand
       }
       // Clients that have stopped reading may hold the memory that this request lacked. A GET changed nothing, so
       // it can run again. Any other request finds the room when its client retries.
-    } while (isOverloaded(result) && exchange.makeRoom() && method === 'GET');
+    } while (isOverloaded(result) && exchange.makeRoom() && request.method === 'GET');
     // Only a read can be rejected after its handler has run, because it changed nothing.
     if (
-      (method === 'GET' || id === 'snapshot') &&
+      (request.method === 'GET' || id === 'snapshot') &&
       'body' in result &&
       exchange.isOverBudget(result.body, request)
     )

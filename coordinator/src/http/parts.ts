@@ -69,13 +69,7 @@ export function partsOf(options: AppOptions): Parts {
   const registry = new ObjectService({ ...requests, isForRegistry: true });
   const atomicService = new AtomicService(requests);
   const watchMetrics = options.metrics?.watches ?? new WatchMetrics();
-  const watching = {
-    ...options,
-    authenticator: options.authenticator,
-    watchesMax: limits.watches,
-    metrics: watchMetrics,
-    nowMs,
-  };
+  const watching = { ...options, watchesMax: limits.watches, metrics: watchMetrics, nowMs };
   return {
     ...options,
     limits,

@@ -1,13 +1,13 @@
 import { Hono } from 'hono';
 import type { BucketReader } from '../../service/buckets/buckets.ts';
 import type { AdminPort } from '../../service/port.ts';
-import type { Env } from '../context.ts';
+import type { Env, Resource } from '../context.ts';
 import { endpoint } from '../endpoint.ts';
 import { BackupHandler } from './backups.ts';
 import { ChangeHandler } from './changes.ts';
 import { HintHandler } from './hints.ts';
 
-export function changeRoutes(port: AdminPort, buckets: BucketReader): Hono<Env> {
+export function changeRoutes(port: AdminPort, buckets: BucketReader): Resource {
   const changes = new ChangeHandler(port, buckets);
   const move = endpoint('move', () => changes.move());
   const plan = endpoint('plan', (request) => changes.plan(request));
@@ -16,7 +16,7 @@ export function changeRoutes(port: AdminPort, buckets: BucketReader): Hono<Env> 
   return new Hono<Env>().get('/', move).post('/', plan).delete('/', cancel).post('/*', commit);
 }
 
-export function hintRoutes(port: AdminPort): Hono<Env> {
+export function hintRoutes(port: AdminPort): Resource {
   const hints = new HintHandler(port);
   const list = endpoint('hints', () => hints.list());
   const preview = endpoint('showLoss', (request) => hints.preview(request));
@@ -24,7 +24,7 @@ export function hintRoutes(port: AdminPort): Hono<Env> {
   return new Hono<Env>().get('/', list).post('/losses', preview).post('/losses/*', discard);
 }
 
-export function backupRoutes(port: AdminPort): Hono<Env> {
+export function backupRoutes(port: AdminPort): Resource {
   const backups = new BackupHandler(port);
   const list = endpoint('backups', () => backups.list());
   const begin = endpoint('backUp', (request) => backups.begin(request));

@@ -1,13 +1,13 @@
 import { ATOMIC_PREFIX } from '@circlet/shared/api/codes.ts';
 import { Hono } from 'hono';
-import type { Env } from '../context.ts';
+import type { Env, Resource } from '../context.ts';
 import { endpoint } from '../endpoint.ts';
 import type { Parts } from '../parts.ts';
 import { withWait } from '../watch/wait.ts';
 import { atomicKeySpace } from './atomic-key-space.ts';
 import { AtomicHandler } from './atomic.ts';
 
-export function atomicRoutes(parts: Parts): Hono<Env> {
+export function atomicRoutes(parts: Parts): Resource {
   const atomic = new AtomicHandler({ ...parts, service: parts.atomicService });
   const space = atomicKeySpace(parts.atomicService);
   const list = endpoint('listAtomicKeys', (request) => parts.keys.get(request, space));

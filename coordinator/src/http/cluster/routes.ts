@@ -1,5 +1,5 @@
 import { Hono } from 'hono';
-import type { Env } from '../context.ts';
+import type { Env, Resource } from '../context.ts';
 import { endpoint } from '../endpoint.ts';
 import type { Parts } from '../parts.ts';
 import { uncachedReply } from '../reply.ts';
@@ -8,7 +8,7 @@ import { eventsReply, processesReply } from './diagnostics.ts';
 import { Health, healthReply } from './health.ts';
 import { TrafficHandler } from './traffic.ts';
 
-export function clusterRoutes(parts: Parts): Hono<Env> {
+export function clusterRoutes(parts: Parts): Resource {
   const { diagnostics, expiries } = parts;
   const cluster = new ClusterHandler(parts.port.cluster, parts.limits.valueBytes);
   const recent = new TrafficHandler(parts);
@@ -37,7 +37,7 @@ export function clusterRoutes(parts: Parts): Hono<Env> {
     .get('/access', access);
 }
 
-export function healthRoutes({ port, draining }: Parts): Hono<Env> {
+export function healthRoutes({ port, draining }: Parts): Resource {
   const health = new Health(port.cluster, draining);
   const startup = endpoint('startup', () => healthReply(health.startup()));
   const live = endpoint('live', () => healthReply(health.live()));

@@ -1,7 +1,7 @@
 import { REPLICAS_MAX } from '@circlet/shared/protocol/limits.ts';
 import { Hono } from 'hono';
 import { UsageReader } from '../../service/buckets/usage.ts';
-import type { Env } from '../context.ts';
+import type { Env, Resource } from '../context.ts';
 import { endpoint } from '../endpoint.ts';
 import type { Parts } from '../parts.ts';
 import { OBJECTS_PREFIX } from '../routes.ts';
@@ -12,7 +12,7 @@ import { objectKeySpace } from './key-space.ts';
 import { ObjectHandler } from './objects.ts';
 import { usageReply } from './usage.ts';
 
-export function objectRoutes(parts: Parts): Hono<Env> {
+export function objectRoutes(parts: Parts): Resource {
   const objects = new ObjectHandler(parts);
   const space = objectKeySpace(parts.service, parts.buckets);
   const list = endpoint('listKeys', (request) => parts.keys.get(request, space));
@@ -31,7 +31,7 @@ export function objectRoutes(parts: Parts): Hono<Env> {
     .post('/touch/kv/*', touch);
 }
 
-export function batchRoutes(parts: Parts): Hono<Env> {
+export function batchRoutes(parts: Parts): Resource {
   const batch = new BatchHandler({
     ...parts,
     problemBodies: (request, problems) => parts.reporter.batch(request, problems),
@@ -40,7 +40,7 @@ export function batchRoutes(parts: Parts): Hono<Env> {
   return new Hono<Env>().post('/', post);
 }
 
-export function bucketRoutes(parts: Parts): Hono<Env> {
+export function bucketRoutes(parts: Parts): Resource {
   const { cluster } = parts.port;
   const properties = new BucketPropertiesHandler({
     ...parts,

@@ -1,6 +1,6 @@
 import { LOCKS_PREFIX } from '@circlet/shared/api/codes.ts';
 import { Hono } from 'hono';
-import type { Env } from '../context.ts';
+import type { Env, Resource } from '../context.ts';
 import { endpoint } from '../endpoint.ts';
 import type { Parts } from '../parts.ts';
 import { refuseForeignPage } from '../foreign-pages.ts';
@@ -8,7 +8,7 @@ import { withWait } from '../watch/wait.ts';
 import { getHolder } from './holder.ts';
 import { LockHandler } from './locks.ts';
 
-export function lockRoutes(parts: Parts): Hono<Env> {
+export function lockRoutes(parts: Parts): Resource {
   const locks = new LockHandler({ ...parts, watches: parts.lockWaits });
   const holder = endpoint(
     'getLockHolder',

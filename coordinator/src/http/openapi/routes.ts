@@ -1,10 +1,10 @@
 import { Hono } from 'hono';
-import type { Env } from '../context.ts';
+import type { Env, Resource } from '../context.ts';
 import { endpoint } from '../endpoint.ts';
 import type { Parts } from '../parts.ts';
 import type { OpenApi } from './openapi.ts';
 
-export function openApiRoutes({ port }: Parts): Hono<Env> {
+export function openApiRoutes({ port }: Parts): Resource {
   let openapi: OpenApi | undefined;
   const document = endpoint('openapi', async () => {
     // Loaded on first use, because it builds the schemas of all responses, which no other route needs.

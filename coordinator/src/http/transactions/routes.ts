@@ -1,10 +1,10 @@
 import { Hono } from 'hono';
-import type { Env } from '../context.ts';
+import type { Env, Resource } from '../context.ts';
 import { endpoint } from '../endpoint.ts';
 import type { Parts } from '../parts.ts';
 import { TransactionHandler } from './transactions.ts';
 
-export function transactionRoutes(parts: Parts): Hono<Env> {
+export function transactionRoutes(parts: Parts): Resource {
   const transactions = new TransactionHandler({ ...parts, service: parts.transactionService });
   const commit = endpoint('transaction', (request) => transactions.commit(request));
   const snapshot = endpoint('snapshot', (request) => transactions.snapshot(request));

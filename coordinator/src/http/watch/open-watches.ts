@@ -17,9 +17,9 @@ export interface OpenWatchesOptions {
   /** Milliseconds since the Unix epoch. Undefined while the time is not known. */
   readonly nowMs: () => number | undefined;
   readonly monotonicMs: () => number;
-  readonly authenticator: Pick<Authenticator, 'authenticate'> | undefined;
+  readonly authenticator?: Pick<Authenticator, 'authenticate'> | undefined;
   /** Aborted when the server stops listening. */
-  readonly closing: AbortSignal | undefined;
+  readonly closing?: AbortSignal | undefined;
 }
 
 export interface WatchTarget extends Pick<WatchRequest, 'key' | 'isPrefix' | 'cursor'> {

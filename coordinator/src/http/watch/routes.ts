@@ -1,12 +1,12 @@
 import { Hono } from 'hono';
-import type { Env } from '../context.ts';
+import type { Env, Resource } from '../context.ts';
 import { endpoint } from '../endpoint.ts';
 import type { Parts } from '../parts.ts';
 import { BlockedStreams } from './blocked-streams.ts';
 import { ChangeEvents } from './change-events.ts';
 import { StreamHandler } from './stream.ts';
 
-export function watchRoutes(parts: Parts): Hono<Env> {
+export function watchRoutes(parts: Parts): Resource {
   const streams = new StreamHandler({
     ...parts,
     changes: new ChangeEvents(parts),
