@@ -10,7 +10,7 @@ import type {
 } from '../src/core/admin/operator-requests.ts';
 import { type AdminAppOptions, createAdminApp } from '../src/http/admin-app.ts';
 import { CLUSTER_KEY, MemoryCluster } from './memory-port.ts';
-import type { App } from '../src/http/context.ts';
+import type { App } from '../src/http/hono-env.ts';
 import type { BucketEntry } from '../src/service/buckets/registry.ts';
 import type { AdminPort } from '../src/service/port.ts';
 

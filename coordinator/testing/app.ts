@@ -4,7 +4,7 @@ import { Prng } from '@circlet/shared/prng.ts';
 import type { AppOptions } from '../src/http/app-options.ts';
 import { createApp } from '../src/http/app.ts';
 import { CLUSTER_KEY, MemoryPort } from './memory-port.ts';
-import type { App } from '../src/http/context.ts';
+import type { App } from '../src/http/hono-env.ts';
 
 /** The public app over an in-memory store, with its own clock and random source. */
 export interface TestApp {

@@ -1,5 +1,5 @@
 import { REPLICA_STATES } from '@circlet/shared/api/dev.ts';
-import { type Context, type Pages, respond } from '@circlet/coordinator/http/context.ts';
+import { type HonoContext, type Pages, respond } from '@circlet/coordinator/http/hono-env.ts';
 import { NO_STORE, type Reply, uncachedReply } from '@circlet/coordinator/http/reply.ts';
 import { Refused } from '@circlet/coordinator/service/problems.ts';
 import { searchTraces, traceDetail } from '../trace-viewer/trace-search.ts';
@@ -32,11 +32,11 @@ export function addDevRoutes(app: Pages, controls: DevControls, traces: TraceSto
   app.get('/dev/traces/:id', (c) => show(c, traceDetail(traces, c.req.param('id'))));
 }
 
-function show(c: Context, value: unknown): Response {
+function show(c: HonoContext, value: unknown): Response {
   return respond(c, uncachedReply(200, value));
 }
 
-async function perform(c: Context, action: () => void | Promise<void>): Promise<Response> {
+async function perform(c: HonoContext, action: () => void | Promise<void>): Promise<Response> {
   try {
     await action();
   } catch (error) {

@@ -3,7 +3,7 @@ import type { LogEvent } from '@circlet/shared/host/machine.ts';
 import { CHANGE_BYTES_MAX } from './admin/changes.ts';
 import { backupRoutes, changeRoutes, hintRoutes } from './admin/routes.ts';
 import { baseApp } from './base-app.ts';
-import type { App } from './context.ts';
+import type { App } from './hono-env.ts';
 import { audit } from './middleware/audit.ts';
 import { authentication } from './middleware/authentication.ts';
 import type { BucketReader } from '../service/buckets/buckets.ts';

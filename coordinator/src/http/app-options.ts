@@ -11,7 +11,7 @@ import type { RefusedClients } from '../telemetry/refused-clients.ts';
 import type { RequestMetrics } from '../telemetry/request-metrics.ts';
 import type { TracePolicy } from '../telemetry/trace-policy.ts';
 import type { AuditLog } from './audit-log.ts';
-import type { Pages } from './context.ts';
+import type { Pages } from './hono-env.ts';
 
 /**
  * The dependencies of the public API. All are injected, so tests can call the app without a socket and with

@@ -6,7 +6,7 @@ import { parseAccess } from '../auth/access-file.ts';
 import { Authenticator } from '../auth/authenticator.ts';
 import { methodsOf, routeOf } from './endpoint.ts';
 import { consoleRoutes } from './console/console.ts';
-import { respond } from './context.ts';
+import { respond } from './hono-env.ts';
 import { uncachedReply } from './reply.ts';
 import { ADMIN_ROUTES, ROUTES } from './routes.ts';
 

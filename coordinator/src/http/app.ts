@@ -3,7 +3,7 @@ import type { AppOptions } from './app-options.ts';
 import { atomicRoutes } from './atomic/routes.ts';
 import { baseApp } from './base-app.ts';
 import { clusterRoutes, healthRoutes } from './cluster/routes.ts';
-import type { App } from './context.ts';
+import type { App } from './hono-env.ts';
 import { batchRoutes, bucketRoutes, objectRoutes } from './kv/routes.ts';
 import { lockRoutes } from './locks/routes.ts';
 import { audit } from './middleware/audit.ts';

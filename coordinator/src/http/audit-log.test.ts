@@ -7,7 +7,7 @@ import { Authenticator } from '../auth/authenticator.ts';
 import { RIGHTS } from '../auth/principal.ts';
 import { createAdminApp } from './admin-app.ts';
 import { AuditLog } from './audit-log.ts';
-import type { App } from './context.ts';
+import type { App } from './hono-env.ts';
 
 beforeEach(() => void vi.useFakeTimers({ toFake: ['setInterval', 'clearInterval'] }));
 afterEach(() => void vi.useRealTimers());

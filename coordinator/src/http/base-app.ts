@@ -3,7 +3,7 @@ import { HTTPException } from 'hono/http-exception';
 import type { Admission } from '../core/admission/admission.ts';
 import { countBodyBytes } from '../node/heap.ts';
 import { forMethod, problemOf, Refused, statusOf } from '../service/problems.ts';
-import { type Env, respond } from './context.ts';
+import { type Env, respond } from './hono-env.ts';
 import { methodsOf, routeOf } from './endpoint.ts';
 import { pathOf, webExchange } from './exchange.ts';
 import { withWarning } from './kv/warnings.ts';

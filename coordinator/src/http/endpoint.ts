@@ -2,7 +2,7 @@ import { must } from '@circlet/shared/assert.ts';
 import type { Handler as HonoHandler, Hono } from 'hono';
 import { matchedRoutes } from 'hono/route';
 import { NO_ROOM_FOR_RESPONSE, Refused } from '../service/problems.ts';
-import { type Context, type Env, respond } from './context.ts';
+import { type HonoContext, type Env, respond } from './hono-env.ts';
 import { refuseIgnored } from './parse/ignored.ts';
 import type { HandlerResult } from './problem-response.ts';
 import type { HttpRequest } from './request.ts';
@@ -27,7 +27,7 @@ export function endpoint(id: RouteId | AdminRouteId, handler: Handler): HonoHand
   const handle: Handler = isWrite(route)
     ? (request) => refuseIgnored(request, id)?.then(() => handler(request)) ?? handler(request)
     : handler;
-  const serve = async (c: Context): Promise<Response> => {
+  const serve = async (c: HonoContext): Promise<Response> => {
     const request = c.get('request');
     const { exchange } = request;
     let result: HandlerResult;
@@ -60,7 +60,7 @@ function isOverloaded(result: HandlerResult): boolean {
 }
 
 /** Returns the route that will serve the request, if the table has it. */
-export function routeOf(c: Context): AnyRoute | undefined {
+export function routeOf(c: HonoContext): AnyRoute | undefined {
   for (const { handler } of matchedRoutes(c)) {
     const route = routesOfEndpoints.get(handler);
     if (route !== undefined) return route;

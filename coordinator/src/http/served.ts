@@ -2,14 +2,14 @@ import { type Problem, Refused, statusOf } from '../service/problems.ts';
 import type { RecordedFailure } from '../telemetry/recent-failures.ts';
 import { bucketInPath } from './parse/key-path.ts';
 import { TRACE_HEADER } from './parse/trace-id.ts';
-import type { Context } from './context.ts';
+import type { HonoContext } from './hono-env.ts';
 import type { Served } from './request.ts';
 
 /**
  * Returns how a request was served, for a middleware after its `next()`. A plain Hono handler or another middleware may
  * have made the response without `respond`. The first call then ends the request, and adds the trace's id.
  */
-export function finish(c: Context): Served {
+export function finish(c: HonoContext): Served {
   const request = c.get('request');
   if (request.served !== undefined) return request.served;
   c.header(TRACE_HEADER, request.traceId);

@@ -1,5 +1,5 @@
 import { METHODS } from 'node:http';
-import type { App } from '../http/context.ts';
+import type { App } from '../http/hono-env.ts';
 import { methodsOf } from '../http/endpoint.ts';
 import type { ProblemWithHeaders } from '../http/problem-response.ts';
 import { unrouted } from '../http/unrouted.ts';

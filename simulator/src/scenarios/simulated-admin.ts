@@ -4,7 +4,7 @@ import type {
   TopologyChangeResponse,
 } from '@circlet/coordinator/core/admin/operator-requests.ts';
 import { createAdminApp } from '@circlet/coordinator/http/admin-app.ts';
-import type { App } from '@circlet/coordinator/http/context.ts';
+import type { App } from '@circlet/coordinator/http/hono-env.ts';
 import { clusterView } from '@circlet/coordinator/service/cluster-view.ts';
 import type { AdminPort } from '@circlet/coordinator/service/port.ts';
 import type { World } from '../world/world.ts';

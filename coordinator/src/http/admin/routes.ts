@@ -1,7 +1,7 @@
 import { Hono } from 'hono';
 import type { BucketReader } from '../../service/buckets/buckets.ts';
 import type { AdminPort } from '../../service/port.ts';
-import type { Env, Resource } from '../context.ts';
+import type { Env, Resource } from '../hono-env.ts';
 import { endpoint } from '../endpoint.ts';
 import { BackupHandler } from './backups.ts';
 import { ChangeHandler } from './changes.ts';

@@ -2,7 +2,7 @@ import type { ConsoleSettings } from '@circlet/shared/api/console.ts';
 import type { LogEvent } from '@circlet/shared/host/machine.ts';
 import { Hono } from 'hono';
 import { accepts } from 'hono/accepts';
-import { type Context, type Env, respond } from '../context.ts';
+import { type HonoContext, type Env, respond } from '../hono-env.ts';
 import { type Reply, uncachedReply } from '../reply.ts';
 import { type PackedFiles, StaticFiles } from './static-files.ts';
 
@@ -94,6 +94,6 @@ const UNAVAILABLE: Reply = {
   body: 'The console could not be compiled; the log event console_unavailable says why. Run npm ci and restart.\n',
 };
 
-function secured(c: Context, reply: Reply): Response {
+function secured(c: HonoContext, reply: Reply): Response {
   return respond(c, { ...reply, headers: { ...reply.headers, ...SECURITY_HEADERS } });
 }

@@ -1,6 +1,6 @@
 import { accepts } from 'hono/accepts';
 import { gunzipSync, hash } from '../../node/builtins.ts';
-import type { Context } from '../context.ts';
+import type { HonoContext } from '../hono-env.ts';
 import type { Reply } from '../reply.ts';
 
 /** The gzipped content of each file in base64, by its path. */
@@ -33,7 +33,7 @@ export class StaticFiles {
   }
 
   /** Returns undefined if there is no such file. */
-  reply(name: string, c: Context): Reply | undefined {
+  reply(name: string, c: HonoContext): Reply | undefined {
     const file = this.files.get(name);
     if (file === undefined) return undefined;
     const caching = {

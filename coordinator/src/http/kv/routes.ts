@@ -1,7 +1,7 @@
 import { REPLICAS_MAX } from '@circlet/shared/protocol/limits.ts';
 import { Hono } from 'hono';
 import { UsageReader } from '../../service/buckets/usage.ts';
-import type { Env, Resource } from '../context.ts';
+import type { Env, Resource } from '../hono-env.ts';
 import { endpoint } from '../endpoint.ts';
 import type { Parts } from '../parts.ts';
 import { OBJECTS_PREFIX } from '../routes.ts';

@@ -1,6 +1,6 @@
 import { LOCKS_PREFIX } from '@circlet/shared/api/codes.ts';
 import { Hono } from 'hono';
-import type { Env, Resource } from '../context.ts';
+import type { Env, Resource } from '../hono-env.ts';
 import { endpoint } from '../endpoint.ts';
 import type { Parts } from '../parts.ts';
 import { refuseForeignPage } from '../foreign-pages.ts';

@@ -1,5 +1,5 @@
 import type { AuditLog } from '../audit-log.ts';
-import type { Middleware } from '../context.ts';
+import type { Middleware } from '../hono-env.ts';
 import { finish } from '../served.ts';
 
 export function audit(log: AuditLog): Middleware {

@@ -1,7 +1,7 @@
 import type { Hono } from 'hono';
 import { cors as honoCors } from 'hono/cors';
 import { Refused } from '../../service/problems.ts';
-import type { Env, Middleware } from '../context.ts';
+import type { Env, Middleware } from '../hono-env.ts';
 import { methodsOf } from '../endpoint.ts';
 import { FOREIGN_ORIGIN } from '../foreign-pages.ts';
 

@@ -3,7 +3,7 @@ import type { RecentFailures } from '../../telemetry/recent-failures.ts';
 import type { RecentLoad } from '../../telemetry/recent-load.ts';
 import type { RefusedClients } from '../../telemetry/refused-clients.ts';
 import type { OperationName, RequestMetrics } from '../../telemetry/request-metrics.ts';
-import type { Middleware } from '../context.ts';
+import type { Middleware } from '../hono-env.ts';
 import { recordLoad } from '../demands.ts';
 import { type AnyRoute, type RouteId, ROUTES } from '../routes.ts';
 import { failuresOf, finish } from '../served.ts';

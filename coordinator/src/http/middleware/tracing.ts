@@ -1,4 +1,4 @@
-import type { Middleware } from '../context.ts';
+import type { Middleware } from '../hono-env.ts';
 import { failuresOf, finish } from '../served.ts';
 import { runIn, type ServerSpans } from '../server-spans.ts';
 

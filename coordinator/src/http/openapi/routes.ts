@@ -1,5 +1,5 @@
 import { Hono } from 'hono';
-import type { Env, Resource } from '../context.ts';
+import type { Env, Resource } from '../hono-env.ts';
 import { endpoint } from '../endpoint.ts';
 import type { Parts } from '../parts.ts';
 import type { OpenApi } from './openapi.ts';

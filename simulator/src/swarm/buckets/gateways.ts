@@ -4,7 +4,7 @@ import type { ListRequest, ListResponse } from '@circlet/coordinator/core/list/p
 import type { ClientResponse } from '@circlet/coordinator/core/responses.ts';
 import { createApp } from '@circlet/coordinator/http/app.ts';
 import { clusterView } from '@circlet/coordinator/service/cluster-view.ts';
-import type { App } from '@circlet/coordinator/http/context.ts';
+import type { App } from '@circlet/coordinator/http/hono-env.ts';
 import type { Submission } from '@circlet/coordinator/service/port.ts';
 import { latin1 } from '@circlet/shared/codec/bytes.ts';
 import { splitKey } from '@circlet/shared/ring/key.ts';
