@@ -102,9 +102,9 @@ it.runIf(HAS_API_SERVER)('`circlet kubernetes` prints what the operations pages 
     .filter(({ command }) => !command.includes('kubernetes replace'));
   const { run, show } = operator(unshown, server.env);
   await run(`circlet kubernetes init my-cluster --registry none
+    kubectl create -f my-cluster/namespace.yaml -f my-cluster/secrets/saved.json
     circlet kubernetes grant my-cluster shop --namespace web --bucket carts
-    kubectl apply -k my-cluster
-    circlet kubernetes upgrade my-cluster`);
+    kubectl apply -k my-cluster`);
   await show('credentials');
   await show('renew');
   await show('revoke');

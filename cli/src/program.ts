@@ -29,15 +29,18 @@ import { addWatch } from './commands/watch.ts';
 import { addToken } from './commands/token.ts';
 import { EXIT_CODES_HELP } from './output/exit-codes.ts';
 import { DashSafeProgram, unknownOption } from './support/dashed-data.ts';
-import { addGlobalOptions } from './support/settings.ts';
+import { addGlobalOptions, applyOverlay } from './support/settings.ts';
 import { sayError } from './output/terminal.ts';
+
+/** These commands are no clients. */
+const RUN = 'Run a cluster:';
 
 /** The commands, under their headings in the help. */
 const GROUPS: Readonly<Record<string, readonly ((program: Command) => void)[]>> = {
   'Keys of either kind:': [addGet, addPut, addDelete, addTouch, addLs, addWatch],
   'Atomic keys only:': [addIncrement, addPatch, addTake, addTransaction, addLock, addHolder],
   'Buckets:': [addBuckets, addImport, addExport, addReconcile],
-  'Run a cluster:': [addServers, addKubernetes],
+  [RUN]: [addServers, addKubernetes],
   'Inspect a cluster:': [addStatus, addWait, addLocate, addExplain, addReport],
   'Operate a cluster:': [addCluster, addBackup, addHints, addToken],
 };
@@ -92,6 +95,10 @@ export function createProgram(): Command {
     .addHelpText('afterAll', EXIT_CODES_HELP)
     .exitOverride();
   addGlobalOptions(program);
+  program.hook('preAction', async (_, running) => {
+    if (![running, running.parent].some((command) => command?.helpGroup() === RUN))
+      await applyOverlay(program, running);
+  });
   for (const [heading, commands] of Object.entries(GROUPS)) {
     program.commandsGroup(heading);
     for (const add of commands) add(program);

@@ -1,11 +1,11 @@
 import { execFile } from 'node:child_process';
 import { once } from 'node:events';
-import { readFileSync } from 'node:fs';
 import { createServer } from 'node:https';
 import type { AddressInfo } from 'node:net';
 import { join } from 'node:path';
 import { promisify } from 'node:util';
 import { findProgram } from '../../tools/scripts/ensure-programs.ts';
+import { savedSecrets } from './overlay.ts';
 
 /** Bun 1.3 verifies certificates with a BoringSSL as strict as Envoy's. Later versions, and workerd, accept more. */
 export const BUN: string | undefined = findProgram('bun');
@@ -13,10 +13,8 @@ export const BUN: string | undefined = findProgram('bun');
 /** Serves an overlay's HTTPS certificate on loopback, and connects with Bun. Returns "ok" or the error's code. */
 export async function boringSslHandshake(overlay: string): Promise<string> {
   const path = (name: string): string => join(overlay, 'secrets', name);
-  const pair = {
-    cert: readFileSync(path('circlet-https.crt')),
-    key: readFileSync(path('circlet-https.key')),
-  };
+  const secrets = savedSecrets(overlay);
+  const pair = { cert: secrets['circlet-https.crt'], key: secrets['circlet-https.key'] };
   await using server = createServer(pair, (_request, response) => response.end());
   await once(server.listen(0, '127.0.0.1'), 'listening');
   const url = `https://127.0.0.1:${(server.address() as AddressInfo).port}`;

@@ -27,7 +27,8 @@ import { must } from '@circlet/shared/assert.ts';
 import { afterAll, beforeAll, describe, expect, it, onTestFinished } from 'vitest';
 import { manifestsIn, workloadsOf } from '../testing/manifests.ts';
 import { expectConsoleAt } from '../../console/testing/served.ts';
-import { writeSecrets } from '../kustomize/new-secrets.ts';
+import { createFiles } from '../../cli/src/kubernetes/files.ts';
+import { newSecretFiles } from '../../cli/src/kubernetes/secrets.ts';
 import { renderedFile } from '../kustomize/render.ts';
 import { baseOfThisMachine, buildImage, ROLES } from '../testing/images.ts';
 import { networkNamespace } from '../testing/network-namespace.ts';
@@ -169,7 +170,7 @@ describe.skipIf(why !== '')('the images', () => {
     const data = (key: string) =>
       must(manifests.find((each) => each.kind === 'ConfigMap' && each.data?.[key])?.data, key);
     const secrets = join(scratch, 'secrets');
-    writeSecrets(secrets);
+    createFiles(secrets, newSecretFiles([]), () => true);
     const grants = [{ buckets: ['*'], may: ['read', 'write', 'admin'] }];
     writeFileSync(
       join(secrets, 'access.json'),

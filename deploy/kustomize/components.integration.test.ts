@@ -62,13 +62,9 @@ describe.runIf(hasKubectl)('components that no overlay uses', () => {
 
   it('"https-traefik" names its ServersTransport as Traefik does', () => {
     const manifests = manifestsIn(render('production', ['https-traefik']));
-    const { name: namespace } = must(
-      manifests.find(({ kind }) => kind === 'Namespace'),
-      'a namespace',
-    ).metadata;
     const transport = named(manifests, 'ServersTransport');
     expect(named(manifests, 'Service').metadata.annotations).toEqual({
-      'traefik.ingress.kubernetes.io/service.serverstransport': `${namespace}-${transport.metadata.name}@kubernetescrd`,
+      'traefik.ingress.kubernetes.io/service.serverstransport': `circlet-production-${transport.metadata.name}@kubernetescrd`,
     });
   });
 

@@ -54,9 +54,7 @@ describe.runIf(hasKubectl)('an overlay of "circlet kubernetes init"', () => {
 
   it('with zone routing deploys what the production overlay does, apart from its Secrets and its ingress', () => {
     const comparable = (text: string) =>
-      manifestsIn(text.replaceAll(/(?<=(?:name|secretName): circlet-[a-z-]+)-[a-z0-9]{10}$/gm, '')).filter(
-        ({ kind }) => kind !== 'Secret' && kind !== 'Ingress',
-      );
+      manifestsIn(text).filter(({ kind }) => !['Namespace', 'Secret', 'Ingress'].includes(kind));
     const flags = '--registry registry.example.org --namespace circlet-production';
     expect(comparable(renderGenerated(flags, adding('otel-collector', 'zone-routing')))).toEqual(
       comparable(render('production')),
@@ -85,16 +83,35 @@ describe.runIf(hasKubectl)('an overlay of "circlet kubernetes init"', () => {
     expect(new Set(values)).toEqual(new Set(['mine']));
   });
 
-  it('has every Secret that the backup job needs, and keeps the names of those that pods reload', () => {
-    const manifests = manifestsIn(renderGenerated('--registry none', adding('backup')));
+  it('with --backup on a volume has its claim, and every Secret that the backup job needs', () => {
+    const manifests = manifestsIn(renderGenerated('--registry none --backup volume:nfs'));
+    expect(named(manifests, 'PersistentVolumeClaim', 'circlet-backups').spec.storageClassName).toBe('nfs');
+    expect(named(manifests, 'CronJob', 'circlet-backups')).toBeDefined();
     expect(missingSecrets(manifests)).toEqual([]);
     expect(named(manifests, 'Secret', 'circlet-operator').data).toHaveProperty('token');
     for (const name of ['circlet-https', 'circlet-nats-tls', 'circlet-nats-client-tls'])
-      expect(Object.keys(named(manifests, 'Secret', name).data ?? {})).toEqual([
+      expect(Object.keys(named(manifests, 'Secret', name).data ?? {}).toSorted()).toEqual([
         'ca.crt',
         'tls.crt',
         'tls.key',
       ]);
+  });
+
+  it("with --backup in S3 gives the pods the location, and the caller's CA and port", () => {
+    vi.stubEnv('AWS_ENDPOINT_URL', 'https://localhost:9000');
+    vi.stubEnv('AWS_CA_BUNDLE', import.meta.filename);
+    const manifests = manifestsIn(renderGenerated('--registry none --backup s3://backups/shop'));
+    vi.unstubAllEnvs();
+    expect(named(manifests, 'Secret', 'circlet-backup-s3').data).toMatchObject({
+      CIRCLET_BACKUP_URL: btoa('s3://backups/shop'),
+      AWS_CA_BUNDLE: btoa('/ca/backup/ca.crt'),
+    });
+    const { volumes } = named(manifests, 'StatefulSet', 'storage').spec.template.spec;
+    const { configMap } = volumes.find(({ name }: { name: string }) => name === 'circlet-backup-ca');
+    expect(named(manifests, 'ConfigMap', configMap.name).data).toHaveProperty(['ca.crt']);
+    expect(named(manifests, 'NetworkPolicy', 'circlet-storage').spec.egress).toContainEqual({
+      ports: [{ port: 9000 }],
+    });
   });
 
   it('lets Traefik reach and verify the coordinators in any namespace, and serves the host over TLS only', () => {

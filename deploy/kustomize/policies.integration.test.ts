@@ -1,5 +1,5 @@
 import { spawnSync } from 'node:child_process';
-import { copyFileSync, mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
+import { mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { must } from '@circlet/shared/assert.ts';
@@ -9,7 +9,7 @@ import { helpText } from '@circlet/shared/config/options.ts';
 import { permissionsOf } from '@circlet/shared/protocol/permissions.ts';
 import { storageOptions } from '@circlet/storage/options.ts';
 import { afterAll, describe, expect, it } from 'vitest';
-import { emptySecrets, renderGenerated } from '../testing/generated-overlay.ts';
+import { renderGenerated } from '../testing/generated-overlay.ts';
 import {
   containersOf,
   isSelected,
@@ -19,17 +19,9 @@ import {
   type Selector,
   workloadsOf,
 } from '../testing/manifests.ts';
-import { NATS_SERVERS, writeSecrets } from './new-secrets.ts';
+import { LAYOUT } from '../../cli/src/kubernetes/cluster/layout.ts';
+import { NATS_SERVERS, newSecretFiles } from '../../cli/src/kubernetes/secrets.ts';
 import { OVERLAYS, render, renderedFile } from './render.ts';
-
-/** Secrets that the operator provides (docs/operations/kubernetes.md). */
-const EXTERNAL_SECRETS = [
-  'circlet-https',
-  'circlet-nats-client-tls',
-  'circlet-nats-tls',
-  'circlet-operator',
-  'circlet-tls',
-];
 
 const scratch = mkdtempSync(join(tmpdir(), 'circlet-policies-'));
 afterAll(() => rmSync(scratch, { recursive: true }));
@@ -50,11 +42,18 @@ it.runIf(hasKubectl).each(OVERLAYS)(
   },
 );
 
+it.each(OVERLAYS)('deleting the %s overlay deletes no namespace, claim or secret', (overlay) => {
+  const kinds = manifestsIn(readFileSync(renderedFile(overlay), 'utf8')).map(({ kind }) => kind);
+  expect(kinds.filter((kind) => ['Namespace', 'PersistentVolumeClaim', 'Secret'].includes(kind))).toEqual([]);
+});
+
 describe.each([...OVERLAYS, ...(hasKubectl ? ['generated'] : [])])('the %s overlay', (overlay) => {
   const isGenerated = overlay === 'generated';
   const text = isGenerated
-    ? renderGenerated(GENERATED, emptySecrets)
-    : readFileSync(renderedFile(overlay), 'utf8');
+    ? renderGenerated(GENERATED)
+    : [join(import.meta.dirname, 'overlays', overlay, 'namespace.yaml'), renderedFile(overlay)]
+        .map((file) => readFileSync(file, 'utf8'))
+        .join('---\n');
   const manifests = manifestsIn(text);
   const ofKind = (...kinds: readonly string[]) => manifests.filter(({ kind }) => kinds.includes(kind));
   const workloads = workloadsOf(manifests);
@@ -122,7 +121,7 @@ describe.each([...OVERLAYS, ...(hasKubectl ? ['generated'] : [])])('the %s overl
           if (valueFrom?.secretKeyRef) expect(namesOf('Secret')).toContain(valueFrom.secretKeyRef.name);
       }
       for (const { secret, configMap, persistentVolumeClaim } of pod.volumes ?? []) {
-        if (secret) expect([...namesOf('Secret'), ...EXTERNAL_SECRETS]).toContain(secret.secretName);
+        if (secret) expect(Object.keys(LAYOUT)).toContain(secret.secretName);
         if (configMap && !configMap.optional) expect(namesOf('ConfigMap')).toContain(configMap.name);
         if (persistentVolumeClaim)
           expect(namesOf('PersistentVolumeClaim')).toContain(persistentVolumeClaim.claimName);
@@ -235,8 +234,7 @@ describe.each([...OVERLAYS, ...(hasKubectl ? ['generated'] : [])])('the %s overl
     const root = join(scratch, overlay);
     const [directory, tls] = [join(root, 'etc/nats'), join(root, 'secrets/tls')];
     for (const each of [directory, tls, join(root, 'secrets/nats')]) mkdirSync(each, { recursive: true });
-    writeSecrets(join(root, 'new'));
-    copyFileSync(join(root, 'new/nats-keys.conf'), join(root, 'secrets/nats/keys.conf'));
+    writeFileSync(join(root, 'secrets/nats/keys.conf'), newSecretFiles([])['nats-keys.conf']);
     const files = natsConfig(manifests);
     const certificate = ['req', '-x509', '-newkey', 'rsa:2048', '-nodes', '-subj', '/CN=nats'];
     if (files['tls.conf']?.includes('cert_file') === true)

@@ -1,12 +1,11 @@
 import { execFileSync } from 'node:child_process';
-import { cpSync, mkdirSync, mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
+import { cpSync, mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { parseDocument } from 'yaml';
-import { SECRETS } from './new-secrets.ts';
 
 /**
- * `npm run k8s:render -- production` prints what `kubectl apply -k` would apply, with empty secrets.
+ * `npm run k8s:render -- production` prints what `kubectl apply -k` would apply.
  * `npm run k8s:render` writes every overlay to `rendered/`, so that a diff shows the effect of a change.
  */
 const HERE = import.meta.dirname;
@@ -14,7 +13,6 @@ export const OVERLAYS = readdirSync(join(HERE, 'overlays'));
 
 /** Renders an overlay, with `components` appended to its own. */
 export function render(overlay: string, components: readonly string[] = []): string {
-  // Rendering a copy keeps the contents of secrets/ out of the output.
   const copy = mkdtempSync(join(tmpdir(), 'circlet-render-'));
   try {
     cpSync(join(HERE, '..'), copy, {
@@ -22,8 +20,6 @@ export function render(overlay: string, components: readonly string[] = []): str
       filter: (path) => !/\/(secrets|rendered)$/.test(path),
     });
     const directory = join(copy, 'kustomize/overlays', overlay);
-    mkdirSync(join(directory, 'secrets'));
-    for (const file of SECRETS) writeFileSync(join(directory, 'secrets', file), '');
     const file = join(directory, 'kustomization.yaml');
     const kustomization = parseDocument(readFileSync(file, 'utf8'));
     for (const name of components) kustomization.addIn(['components'], `../../components/${name}`);

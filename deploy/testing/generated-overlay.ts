@@ -1,11 +1,11 @@
 import { execFileSync } from 'node:child_process';
-import { mkdtempSync, readdirSync, rmSync, writeFileSync } from 'node:fs';
+import { mkdtempSync, readFileSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 
 const CIRCLET = join(import.meta.dirname, '../../cli/bin/circlet.mjs');
 
-/** Returns what `kubectl apply -k` would apply after `circlet kubernetes init DIR FLAGS` and an edit of DIR. */
+/** Returns what the first commands would create and apply after `circlet kubernetes init DIR FLAGS` and an edit of DIR. */
 export function renderGenerated(flags: string, edit?: (directory: string) => void): string {
   const directory = mkdtempSync(join(tmpdir(), 'circlet-init-'));
   try {
@@ -13,17 +13,18 @@ export function renderGenerated(flags: string, edit?: (directory: string) => voi
       stdio: 'pipe',
     });
     edit?.(directory);
-    return execFileSync('kubectl', ['kustomize', directory], {
-      encoding: 'utf8',
-      maxBuffer: 64 * 1024 * 1024,
-    });
+    return wholeOverlay(directory);
   } finally {
     rmSync(directory, { recursive: true });
   }
 }
 
-/** An edit that makes the output like that in rendered/. The schemas reject base64 that kustomize has wrapped. */
-export function emptySecrets(directory: string): void {
-  for (const name of readdirSync(join(directory, 'secrets')))
-    writeFileSync(join(directory, 'secrets', name), '');
+/** Returns an overlay's manifests, after the objects that it does not list. */
+export function wholeOverlay(directory: string): string {
+  const read = (path: string): string => readFileSync(join(directory, path), 'utf8');
+  return [
+    read('namespace.yaml'),
+    ...(JSON.parse(read('secrets/saved.json')).items as object[]).map((each) => JSON.stringify(each)),
+    execFileSync('kubectl', ['kustomize', directory], { encoding: 'utf8', maxBuffer: 64 * 1024 * 1024 }),
+  ].join('\n---\n');
 }

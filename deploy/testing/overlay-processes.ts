@@ -4,6 +4,7 @@ import { dirname, join } from 'node:path';
 import { must } from '@circlet/shared/assert.ts';
 import { atExit } from '@circlet/shared/testing/at-exit.ts';
 import { NATS_SERVERS } from '../../cli/src/kubernetes/secrets.ts';
+import { savedSecrets } from '../../cli/testing/overlay.ts';
 import { Child } from '../../cluster/src/child.ts';
 import { freePorts } from '../../cluster/src/free-ports.ts';
 import { findNatsServer } from '../../cluster/src/nats-server.ts';
@@ -107,7 +108,7 @@ export class OverlayProcesses implements AsyncDisposable {
   }
 
   private secret(name: string): string {
-    return readFileSync(join(this.overlay, 'secrets', name), 'utf8');
+    return must(savedSecrets(this.overlay)[name], name);
   }
 
   /** The overlay's configuration, with only its addresses and paths changed. */

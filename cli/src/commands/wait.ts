@@ -31,6 +31,7 @@ type State =
   | { readonly kind: 'waiting'; readonly why: string; readonly exit: ExitCode };
 
 const POLL_MS = 500;
+const KUBECTL_POLL_MS = 2_000;
 /** A coordinator has a node's count from its last heartbeat, which may precede the last transaction by this much. */
 const REPORT_AGE_MS_MAX = 2_500;
 /** A coordinator that hangs must not use up the whole wait. */
@@ -44,7 +45,7 @@ export function addWait(program: Command): void {
     .command('wait')
     .summary('wait until the cluster is healthy')
     .description(
-      'Wait until every node is up, has caught up, has disk space and no lasting alarm, and no data is moving. Standard error shows what is missing. ' +
+      'Wait until every node is up, has caught up, has disk space and no lasting alarm, and no data is moving. With --overlay, also wait for rollouts, and for as many nodes as the StatefulSet has pods. Standard error shows what is missing. ' +
         'When the time is up, exits with 6, or with 5 if no coordinator responded.',
     )
     .option('--members <n>', 'also wait until the cluster has exactly this many nodes', parseMembers)
@@ -72,12 +73,17 @@ async function wait(options: Options): Promise<void> {
       throw new Failure(`not healthy after ${formatDuration(options.for)}: ${state.why}.`, state.exit);
     if (state.why !== reported) say(`waiting: ${state.why}`);
     reported = state.why;
-    await pause(Math.min(POLL_MS, leftMs));
+    await pause(Math.min(options.connection === undefined ? POLL_MS : KUBECTL_POLL_MS, leftMs));
   }
 }
 
 /** Throws on an error that waiting cannot mend, such as a wrong token. */
-async function stateOf(client: RawClient, { members, intents }: Options): Promise<State> {
+async function stateOf(client: RawClient, options: Options): Promise<State> {
+  // A cluster also looks healthy between two pods of a rollout.
+  const rollout = options.connection?.rollout();
+  if (rollout !== undefined && rollout.unfinished.length > 0)
+    return { kind: 'waiting', why: rollout.unfinished.join('; '), exit: EXIT.degraded };
+  const { members = rollout?.members, intents } = options;
   const limit: RequestOptions = { deadlineMs: REQUEST_MS_MAX };
   try {
     // The move is read last, so that one that begins meanwhile shows in it.

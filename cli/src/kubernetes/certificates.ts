@@ -3,7 +3,7 @@ import { NATS_SERVERS } from './secrets.ts';
 
 export type Usage = 'server auth' | 'client auth';
 
-/** A certificate that the overlay needs. Its files in secrets/ are named after its Secret. */
+/** A certificate that the overlay needs. Its files are named after its Secret. */
 export interface Certificate {
   readonly secret: string;
   /** DNS names and IP addresses. */

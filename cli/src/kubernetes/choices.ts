@@ -1,6 +1,7 @@
 import { Failure, usageFailure } from '../output/failure.ts';
 import { sayError } from '../output/terminal.ts';
 import { type Source, sourceOf } from './restore.ts';
+import { type S3Access, s3AccessOf } from './s3-access.ts';
 
 /** The options of `circlet kubernetes init`, as they were typed. */
 export interface Flags {
@@ -13,6 +14,7 @@ export interface Flags {
   readonly host?: string;
   readonly gateway?: string;
   readonly namespace?: string;
+  readonly backup?: string;
   readonly restore?: string;
   readonly certManager?: true;
   readonly jaeger?: true;
@@ -29,6 +31,12 @@ export type Ingress =
   | { readonly kind: 'traefik' | 'nginx'; readonly host: string }
   | { readonly kind: 'gateway'; readonly host: string; readonly gateway: Gateway };
 
+/** Where the daily backups go. */
+export type Backups =
+  | { readonly kind: 'none' }
+  | { readonly kind: 'volume'; readonly storageClass: string }
+  | ({ readonly kind: 's3'; readonly url: string } & S3Access);
+
 export interface Choices {
   /** Empty, or ends with a slash. */
   readonly imagePrefix: string;
@@ -39,13 +47,14 @@ export interface Choices {
   readonly namespace: string;
   readonly hasCertManager: boolean;
   readonly hasJaeger: boolean;
+  readonly backups: Backups;
   readonly source: Source | undefined;
 }
 
 export type Ask = (prompt: string) => Promise<string>;
 
 interface Question<T> {
-  readonly flag: 'registry' | 'size' | 'ingress' | 'host' | 'gateway';
+  readonly flag: 'registry' | 'size' | 'backup' | 'ingress' | 'host' | 'gateway';
   readonly text: string;
   readonly otherwise?: string;
   readonly parse: (text: string) => T;
@@ -61,8 +70,10 @@ export async function choicesFrom(flags: Flags, ask?: Ask): Promise<Choices> {
   const answer = <T>(question: Question<T>): Promise<T> => answerOf(question, flags[question.flag], ask);
   const source = flags.restore === undefined ? undefined : sourceOf(flags.restore, process.env);
   if (source !== undefined && flags.namespace === undefined)
+    throw usageFailure('--restore needs --namespace. Name one in which no cluster runs.');
+  if (source !== undefined && flags.backup !== undefined)
     throw usageFailure(
-      '--restore needs --namespace. Name one in which no cluster runs, because the overlay would replace its secrets.',
+      'a cluster from --restore makes no backups. Add them once you have decided to keep it.',
     );
   const namespace = parseNamespace(flags.namespace ?? 'circlet');
   const tag = parseTag(flags.tag);
@@ -79,6 +90,15 @@ export async function choicesFrom(flags: Flags, ask?: Ask): Promise<Choices> {
     otherwise: String(roundedUp(isTrial ? SIZE_MIN : 6, zones)),
     parse: (text) => parseSize(text, zones),
   });
+  const backups =
+    source === undefined
+      ? await answer({
+          flag: 'backup',
+          text: 'Daily backups: s3://BUCKET/PREFIX, volume:CLASS with a ReadWriteMany storage class, or none',
+          otherwise: 'none',
+          parse: parseBackups,
+        })
+      : parseBackups('none');
   const kind = await answer({
     flag: 'ingress',
     text: 'Ingress: none, traefik, nginx or gateway',
@@ -97,6 +117,7 @@ export async function choicesFrom(flags: Flags, ask?: Ask): Promise<Choices> {
     namespace,
     hasCertManager: flags.certManager === true,
     hasJaeger: flags.jaeger === true,
+    backups,
     source,
   };
   if (kind === 'none') return { ...rest, ingress: { kind } };
@@ -184,6 +205,21 @@ function parseSize(text: string, zones: number): number {
 
 function roundedUp(size: number, zones: number): number {
   return Math.ceil(size / zones) * zones;
+}
+
+function parseBackups(text: string): Backups {
+  if (text === 'none') return { kind: 'none' };
+  const storageClass = new RegExp(`^volume:(${DNS_NAME})$`).exec(text)?.[1];
+  if (storageClass !== undefined) return { kind: 'volume', storageClass };
+  // The message does not quote the text, which may hold credentials.
+  if (!/^s3:\/\/[\w.-]+(\/[^\s?#]*)?$/.test(text))
+    throw usageFailure('--backup needs s3://BUCKET/PREFIX, volume:CLASS or none.');
+  const access = s3AccessOf(process.env, '/ca/backup/ca.crt');
+  if (access.variables.some((line) => line.startsWith('AWS_SESSION_TOKEN=')))
+    throw usageFailure(
+      'the backups would fail when AWS_SESSION_TOKEN expires. Set lasting keys, or unset the keys and give the service account "storage" an identity.',
+    );
+  return { kind: 's3', url: text, ...access };
 }
 
 function parseIngress(text: string): Ingress['kind'] {

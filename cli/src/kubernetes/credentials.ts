@@ -10,7 +10,6 @@ import { whyNoPem } from './pem.ts';
 import { warnOfSkippedIngress } from './renew.ts';
 import { progressIn, unfinished } from './rotation/progress.ts';
 import type { SecretStore } from './secret-store.ts';
-import { SecretsFolder } from './secrets-folder.ts';
 import { applicationOf, formatGrants, tokensIn } from './tokens.ts';
 
 interface Credential {
@@ -23,16 +22,14 @@ interface Credential {
 
 /** `circlet kubernetes credentials`: lists a cluster's tokens and certificates, without their secrets. */
 export async function listCredentials(directory: string, format: Format): Promise<void> {
-  const store = await openSecrets(directory, 'read');
-  // Before the move, only the folder knows of applications and rotations. After it, the folder has fresh copies.
-  const folder = new SecretsFolder(directory);
+  const store = openSecrets(directory);
   const credentials = [
     ...tokensIn(store).map(
       ({ name, grants, expiresAt }): Credential => ({
         kind: 'token',
         name,
         expiresAt: expiresAt ?? null,
-        namespace: applicationOf(folder, name)?.secret.metadata.namespace,
+        namespace: applicationOf(store, name)?.secret.metadata.namespace,
         grants,
       }),
     ),
@@ -58,7 +55,7 @@ export async function listCredentials(directory: string, format: Format): Promis
         credentials,
       ),
     );
-  const progress = progressIn(folder);
+  const progress = progressIn(store);
   if (progress === undefined) warnOfSkippedIngress(store);
   else sayWarning(unfinished(store, progress));
 }

@@ -10,6 +10,7 @@ import { say } from '../output/terminal.ts';
 import type { TokenEntry } from '../support/new-token.ts';
 import { clusterIdOf, S3_ENV } from './cluster/layout.ts';
 import { readText } from './files.ts';
+import { awaitAccess } from './in-force.ts';
 import { openSecrets } from './open-secrets.ts';
 import { problemOfS3Env } from './s3-env.ts';
 import type { SecretStore } from './secret-store.ts';
@@ -19,12 +20,7 @@ const REFUSED = 'nothing was changed';
 
 /** `circlet kubernetes edit`: replaces one file in the cluster's Secrets, from an editor or from stdin. */
 export async function editSecret(directory: string, name: string): Promise<void> {
-  const store = await openSecrets(directory, 'change');
-  if (store.needsApply)
-    throw new Failure(
-      `the cluster does not keep these secrets yet. Apply the overlay first, or edit ${store.path(name)} yourself.`,
-      EXIT.failure,
-    );
+  const store = openSecrets(directory);
   const before = textOf(store, name);
   const save = async (text: string): Promise<void> => {
     if (text === before) return say(`${name} is unchanged.`);
@@ -33,12 +29,10 @@ export async function editSecret(directory: string, name: string): Promise<void>
     store.reload();
     if (textOf(store, name) !== before)
       throw new Failure(`${REFUSED}, because another command has changed ${name}.`, EXIT.failure);
-    const effect =
-      name === ACCESS
-        ? `Within 90 s, the coordinators load it, and ${effectOnTokens(before, text)}.`
-        : 'Pods that use it restart in turn.';
     store.change({ [name]: text });
-    say(effect);
+    if (name !== ACCESS) return say('Pods that use it restart in turn.');
+    say(`The new file makes the coordinators ${effectOnTokens(before, text)}.`);
+    await awaitAccess(store);
   };
   if (!process.stdin.isTTY) return await save(await readAll(process.stdin));
 

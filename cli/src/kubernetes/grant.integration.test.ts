@@ -1,46 +1,40 @@
 import { hash } from 'node:crypto';
-import { mkdirSync, rmSync, statSync } from 'node:fs';
+import { statSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect, test } from 'vitest';
-import { callCli } from '../../testing/in-process.ts';
-import { filesIn, newOverlay } from '../../testing/overlay.ts';
-import { SecretsFolder } from './secrets-folder.ts';
+import { type FakeCluster, filesIn, newCluster } from '../../testing/overlay.ts';
 
-const run = (directory: string, line: string) =>
-  callCli(['kubernetes', ...line.split(' ').toSpliced(1, 0, directory)]);
+const run = (cluster: FakeCluster, line: string) => cluster.run(...(line.split(' ') as [string]));
 
 test('kubernetes grant writes a private Secret, credentials lists its token, and revoke leaves no trace of it', async () => {
-  const directory = await newOverlay('--namespace kv');
-  const before = filesIn(directory);
-  const granted = await run(directory, 'grant shop --namespace web --bucket carts --expires 90d');
+  const cluster = await newCluster('--namespace kv');
+  const { directory, secrets: before } = cluster;
+  const granted = await run(cluster, 'grant shop --namespace web --bucket carts --expires 90d');
   const file = 'secrets/applications/shop.json';
-  expect(String(granted.stdout)).toContain(`kubectl apply -f '${join(directory, file)}'`);
+  expect(granted.stderr).toContain('shop has the rights read,write on carts.');
+  expect(String(granted.stdout)).toBe(`kubectl apply -f '${join(directory, file)}'\n`);
   const { metadata, stringData } = JSON.parse(filesIn(directory)[file] ?? '');
   expect(metadata).toEqual({ name: 'shop-circlet', namespace: 'web' });
-  expect(stringData).toMatchObject({
-    CIRCLET_URL: 'https://circlet.kv.svc',
-    'ca.crt': before['secrets/ca.crt'],
-  });
-  expect(filesIn(directory)['secrets/access.json']).toContain(hash('sha256', stringData.CIRCLET_TOKEN));
-  for (const each of [file, 'secrets/access.json'])
+  expect(stringData).toMatchObject({ CIRCLET_URL: 'https://circlet.kv.svc', 'ca.crt': before['ca.crt'] });
+  expect(cluster.secrets['access.json']).toContain(hash('sha256', stringData.CIRCLET_TOKEN));
+  for (const each of [file, 'secrets/saved.json'])
     expect(statSync(join(directory, each)).mode & 0o777).toBe(0o600);
-  expect(String((await run(directory, 'credentials')).stdout)).toMatch(
+  expect(String((await run(cluster, 'credentials')).stdout)).toMatch(
     /shop +\d{4}-\S+ +web +read,write on carts\ncertificate +ca.crt/,
   );
 
-  expect(await run(directory, 'rotate token shop')).toMatchObject({
-    stderr: expect.stringContaining('give --expires'),
-  });
-  expect(await run(directory, 'rotate token shop --expires never')).toMatchObject({ code: 0 });
-  expect(String((await run(directory, 'revoke shop')).stdout)).toContain(
+  expect((await run(cluster, 'rotate token shop')).stderr).toContain('give --expires');
+  expect(await run(cluster, 'rotate token shop --expires never')).toMatchObject({ code: 0 });
+  expect(String((await run(cluster, 'revoke shop')).stdout)).toContain(
     'kubectl -n web delete secret shop-circlet',
   );
-  expect(filesIn(directory)).toEqual(before);
+  expect(cluster.secrets).toEqual(before);
+  expect(JSON.stringify(filesIn(directory))).not.toContain(stringData.CIRCLET_TOKEN);
 });
 
-test('a mistaken grant, revoke or rotate names its cause and changes no file', async () => {
-  const directory = await newOverlay('--cert-manager');
-  const before = filesIn(directory);
+test('a mistaken grant, revoke or rotate names its cause and changes no secret', async () => {
+  const cluster = await newCluster('--cert-manager');
+  const before = cluster.objects;
   for (const [line, cause] of Object.entries({
     'grant shop': "required option '--bucket",
     'grant admin --bucket carts': 'already has a token',
@@ -53,33 +47,41 @@ test('a mistaken grant, revoke or rotate names its cause and changes no file', a
     'rotate ca': 'cert-manager',
     rotate: 'say what',
   })) {
-    const { code, stderr } = await run(directory, line);
+    const { code, stderr } = await run(cluster, line);
     expect(code !== 0).toBe(true);
     expect(stderr).toContain(cause);
   }
-  expect(filesIn(directory)).toEqual(before);
+  expect(cluster.objects).toEqual(before);
 });
 
-test('kubernetes grant says which buckets a token covers, and what a clone of the overlay lacks', async () => {
-  const directory = await newOverlay();
-  expect((await run(directory, 'grant shop --bucket *')).stderr).toContain(
-    'shop has the rights read,write on *.',
-  );
-  rmSync(join(directory, 'secrets'), { recursive: true });
-  expect((await run(directory, 'grant blog --bucket posts')).stderr).toContain('a clone needs your copy');
-});
+test.each([['grant', 'shop', '--bucket', 'carts'], ['replace', 'storage-1'], ['credentials']])(
+  'kubernetes %s says how to create the secrets of a new cluster, and refuses those of another',
+  async (command, ...args) => {
+    const [cluster, other] = [await newCluster(), await newCluster()];
+    cluster.objects = [];
+    expect(await cluster.run(command, ...args)).toMatchObject({
+      code: 1,
+      stderr: expect.stringMatching(
+        /has no secrets.*kubectl create -f .*namespace.yaml' -f .*saved.json'\n$/,
+      ),
+    });
+    cluster.objects = other.objects;
+    expect((await cluster.run(command, ...args)).stderr).toContain('holds another cluster');
+    expect(cluster.objects).toEqual(other.objects);
+  },
+);
 
-test('the next command completes a change of secrets that stopped halfway', async () => {
-  const folder = new SecretsFolder(await newOverlay());
-  mkdirSync(folder.path('b'));
-  expect(() => folder.change({ a: '1', b: '2' })).toThrow(folder.path('b'));
-  rmSync(folder.path('b'), { recursive: true });
-  expect(new SecretsFolder(folder.directory).read('b')).toBe('2');
-});
-
-test('a command does not overwrite the secrets that another has changed meanwhile', async () => {
-  const folder = new SecretsFolder(await newOverlay());
-  const text = folder.read('access.json');
-  await run(folder.directory, 'grant shop --bucket carts');
-  expect(() => folder.change({ 'access.json': text })).toThrow('another command');
+test('a grant that cannot reach a coordinator is stored all the same, and says so', async () => {
+  const cluster = await newCluster();
+  const labels = { 'app.kubernetes.io/name': 'circlet', 'app.kubernetes.io/component': 'coordinator' };
+  const status = { conditions: [{ type: 'Ready', status: 'True' }] };
+  cluster.objects = [
+    ...cluster.objects,
+    { kind: 'Pod', metadata: { name: 'c', namespace: 'circlet', labels }, status },
+  ];
+  expect(await run(cluster, 'grant shop --bucket carts')).toMatchObject({
+    code: 0,
+    stderr: expect.stringMatching(/is stored, but may take 90 s.*forbidden/),
+  });
+  expect(cluster.secrets['access.json']).toContain('shop');
 });

@@ -4,7 +4,7 @@ import { existsSync, mkdirSync, readdirSync, statSync, writeFileSync } from 'nod
 import { join } from 'node:path';
 import { expect, test, vi } from 'vitest';
 import { callCli } from '../../testing/in-process.ts';
-import { filesIn, newOverlay, overlayPath } from '../../testing/overlay.ts';
+import { filesIn, newOverlay, overlayPath, savedObjects, savedSecrets } from '../../testing/overlay.ts';
 import { choicesFrom } from './choices.ts';
 
 const init = (directory: string, flags: string, env: Readonly<Record<string, string>> = {}) =>
@@ -18,7 +18,7 @@ test('kubernetes init keeps every secret private and out of git, and lets git ad
   const directory = await newOverlay('--ingress nginx --host kv.example.org');
   const files = filesIn(directory);
   const secrets = Object.keys(files).filter((path) => /^secrets\/(?!\.|ca\.crt$)/.test(path));
-  expect(secrets).toContain('secrets/ca.key');
+  expect(secrets).toContain('secrets/saved.json');
   for (const path of ['secrets', ...secrets]) expect(statSync(join(directory, path)).mode & 0o077).toBe(0);
   const git = (...args: string[]) => execFileSync('git', args, { cwd: directory, encoding: 'utf8' });
   git('init', '-q');
@@ -28,10 +28,11 @@ test('kubernetes init keeps every secret private and out of git, and lets git ad
     expect(files[path]).not.toMatch(/PRIVATE KEY|circlet_[\w-]{43}\b|\bSU[A-Z0-9]{56}/);
 });
 
-test('kubernetes init grants its token every right, and prints commands that name its file but not the token', async () => {
+test('kubernetes init grants its token every right, and prints commands without the token', async () => {
   const directory = overlayPath();
   const { stdout, stderr } = await init(directory, '--registry none --namespace shop --zones 2 --size 4');
-  const { 'secrets/token': token = '', 'secrets/access.json': access = '' } = filesIn(directory);
+  const { token = '', 'access.json': access = '' } = savedSecrets(directory);
+  expect(filesIn(directory)['secrets/token']).toBe(token);
   expect(JSON.parse(access).tokens).toEqual([
     {
       name: 'admin',
@@ -39,14 +40,14 @@ test('kubernetes init grants its token every right, and prints commands that nam
       grants: [{ buckets: ['*'], may: ['read', 'write', 'list', 'admin'] }],
     },
   ]);
-  expect(stdout.toString().split('\n')).toEqual(
-    expect.arrayContaining([
-      `kubectl apply -k '${directory}'`,
-      'kubectl -n shop port-forward deployment/coordinator 8080 8180 &',
-      `export NODE_EXTRA_CA_CERTS='${directory}/secrets/ca.crt' CIRCLET_TOKEN_FILE='${directory}/secrets/token'`,
-      'circlet wait --members 4',
-    ]),
-  );
+  expect(stdout.toString().split('\n')).toEqual([
+    `kubectl create -f '${directory}/namespace.yaml' -f '${directory}/secrets/saved.json'`,
+    `kubectl apply -k '${directory}'`,
+    `export CIRCLET_OVERLAY='${directory}'`,
+    'circlet wait',
+    '',
+  ]);
+  expect(stderr).toContain('HAS NO BACKUPS');
   expect(stdout.toString() + stderr).not.toContain(token);
 });
 
@@ -70,18 +71,25 @@ test('kubernetes init removes what it has written when a later file exists', asy
   expect(filesIn(directory)).toEqual({ 'certificates.yaml': 'mine' });
 });
 
-test("kubernetes init --restore keeps the caller's keys private and out of git", async () => {
+test.each([
+  [DRILL, 'circlet-restore-s3'],
+  ['--registry none --backup s3://backups/shop', 'circlet-backup-s3'],
+])("kubernetes init %s puts the caller's keys only into a Secret", async (flags, name) => {
   const directory = overlayPath();
-  const { stdout, stderr } = await init(directory, DRILL, KEYS);
-  expect(stdout.toString() + stderr).not.toContain(KEYS.AWS_SECRET_ACCESS_KEY);
-  const path = 'restore/secrets/s3.env';
-  const holders = Object.entries(filesIn(directory)).filter(([, text]) =>
-    text.includes(KEYS.AWS_SECRET_ACCESS_KEY),
+  const { stdout, stderr } = await init(directory, flags, { ...KEYS, AWS_REGION: 'eu-west-1' });
+  expect(stdout.toString() + stderr + JSON.stringify(filesIn(directory))).not.toContain(
+    KEYS.AWS_SECRET_ACCESS_KEY,
   );
-  expect(holders.map(([name]) => name)).toEqual([path]);
-  expect(statSync(join(directory, path)).mode & 0o077).toBe(0);
-  execFileSync('git', ['init', '-q'], { cwd: directory });
-  expect(execFileSync('git', ['check-ignore', path], { cwd: directory, encoding: 'utf8' })).toContain(path);
+  expect(stderr).not.toContain('HAS NO BACKUPS');
+  expect(savedObjects(directory).find(({ metadata }) => metadata.name === name)?.data).toMatchObject({
+    AWS_SECRET_ACCESS_KEY: btoa(KEYS.AWS_SECRET_ACCESS_KEY),
+  });
+});
+
+test('kubernetes init --backup refuses keys that will expire', async () => {
+  const env = { ...KEYS, AWS_SESSION_TOKEN: 'for-an-hour' };
+  const { code, stderr } = await init(overlayPath(), '--registry none --backup s3://backups/shop', env);
+  expect([code, stderr]).toEqual([2, expect.stringContaining('AWS_SESSION_TOKEN expires')]);
 });
 
 test.each([
@@ -100,6 +108,9 @@ test.each([
   [`--restore ${BACKUP}`, '--restore needs --namespace'],
   ['--namespace drill --restore s3://backups/shop', '--restore needs a cluster backup'],
   ['--namespace drill --restore ./backups/2026-12-17T060000Z', '/backups/TIME on a backup volume'],
+  [`--namespace drill --restore ${BACKUP} --backup none`, 'makes no backups'],
+  ['--registry none --backup /backups', 'volume:CLASS or none'],
+  ['--registry none --backup s3://key:secret@backups', '--backup needs s3://BUCKET/PREFIX'],
   ['', '--registry is missing'],
   ['--registry https://registry.example.org', 'without https://'],
   ['--registry registry.example.org/circlet:1.0', 'invalid for --registry'],
@@ -124,15 +135,16 @@ test.each([
   expect(existsSync(directory)).toBe(false);
 });
 
-test('kubernetes init asks for images, size and ingress, and asks again after a bad reply', async () => {
+test('kubernetes init asks for images, size, backups and ingress, and asks again after a bad reply', async () => {
   using stderr = vi.spyOn(process.stderr, 'write').mockReturnValue(true);
-  const replies = ['localhost:5000/', '5', '', ' traefik ', 'kv.example.org'];
+  const replies = ['localhost:5000/', '5', '', 'volume:nfs', ' traefik ', 'kv.example.org'];
   const ask = vi.fn<(prompt: string) => Promise<string>>(() => Promise.resolve(replies.shift()!));
   expect(await choicesFrom({ tag: '1.0.0', zones: '4', namespace: 'circlet' }, ask)).toMatchObject({
     imagePrefix: 'localhost:5000/',
     size: 8,
+    backups: { kind: 'volume', storageClass: 'nfs' },
     ingress: { kind: 'traefik', host: 'kv.example.org' },
   });
-  expect(ask).toHaveBeenCalledTimes(5);
+  expect(ask).toHaveBeenCalledTimes(6);
   expect(stderr.mock.calls).toEqual([[expect.stringContaining('"5" is invalid')]]);
 });

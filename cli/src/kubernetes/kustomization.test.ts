@@ -3,9 +3,7 @@ import { join } from 'node:path';
 import { temporaryFolder } from '@circlet/shared/testing/temporary-folder.ts';
 import { expect, test } from 'vitest';
 import { type Document, isPair, parse, parseDocument, stringify, visit } from 'yaml';
-import { choicesFrom } from './choices.ts';
 import { Kustomization } from './kustomization.ts';
-import { overlayFiles } from './overlay.ts';
 import { YamlText } from './yaml/yaml-text.ts';
 
 const folder = temporaryFolder();
@@ -28,14 +26,7 @@ const withTags = (overlay: Kustomization) =>
       .map(({ index }) => ({ path: ['images', index, 'newTag'], to: '2.0' })),
   );
 
-const choices = await choicesFrom({
-  registry: 'registry.example.org',
-  tag: '1.0',
-  zones: '3',
-  ingress: 'nginx',
-  host: 'kv.example.org',
-});
-const INITIAL = overlayFiles(choices)['kustomization.yaml'] ?? '';
+const INITIAL = readFileSync(new URL('../../testing/kustomization-0.7.0.yaml', import.meta.url), 'utf8');
 const VALUE = parse(INITIAL);
 
 const reversed = (_key: unknown, value: unknown) =>

@@ -18,8 +18,6 @@ import { readText } from './files.ts';
 import { changeSecrets } from './open-secrets.ts';
 import { whyNoPem } from './pem.ts';
 import type { SecretStore } from './secret-store.ts';
-import { SecretsFolder } from './secrets-folder.ts';
-import { applyCommands, ofTheApply } from './tokens.ts';
 
 interface Pair {
   readonly certificate: X509Certificate;
@@ -29,8 +27,8 @@ interface Pair {
 /** One command issues all of its certificates within this time. */
 const ISSUING_MS_MAX = 60_000;
 
-/** `circlet kubernetes renew`: issues the certificates again for the same keys, and returns the next commands. */
-export function renewCertificates(directory: string, newHost: string | undefined): Promise<string[]> {
+/** `circlet kubernetes renew`: issues the certificates again for the same keys. */
+export function renewCertificates(directory: string, newHost: string | undefined): Promise<void> {
   const host = newHost === undefined ? undefined : parseHost(newHost);
   return changeSecrets(directory, (store) => renew(store, host));
 }
@@ -40,7 +38,7 @@ export function replaceIngressCertificate(
   directory: string,
   certificateFile: string,
   keyFile: string,
-): Promise<string[]> {
+): Promise<void> {
   const [text, key] = [readText(certificateFile), readText(keyFile)];
   const certificate = parseCertificate(text, certificateFile);
   checkKey({ certificate, key }, keyFile, certificateFile);
@@ -53,11 +51,7 @@ export function replaceIngressCertificate(
       throw usageFailure(`--ingress-cert does not apply: ${directory} has no ${certificateName}.`);
     checkHosts(store, certificate, certificateFile);
     store.change(files);
-    // Otherwise the next apply would put the old certificate back.
-    const folder = new SecretsFolder(directory);
-    if (folder.kustomization.generatedBy('secretGenerator').includes(INGRESS_SECRET)) folder.change(files);
     say(`${store.path(certificateName)} is valid until ${dayOf(certificate)}.`);
-    return applyCommands(store, []);
   });
 }
 
@@ -77,7 +71,7 @@ function checkHosts(store: SecretStore, certificate: X509Certificate, path: stri
     sayWarning(`cannot find the Ingress's host in ${file}, so compare it yourself: ${coverage}.`);
 }
 
-async function renew(store: SecretStore, host: string | undefined): Promise<string[]> {
+async function renew(store: SecretStore, host: string | undefined): Promise<void> {
   if (usesCertManager(store))
     throw new Failure(`cert-manager renews the certificates of ${store.directory}.`, EXIT.failure);
   const replace = `Replace the CA instead: circlet kubernetes rotate ${shellWord(store.directory)} ca`;
@@ -100,8 +94,7 @@ async function renew(store: SecretStore, host: string | undefined): Promise<stri
   store.change(renewed);
   for (const [name, text] of Object.entries(renewed))
     say(`${store.path(name)} is valid until ${dayOf(new X509Certificate(text))}.`);
-  say(`The pods reload their certificates within 90 s${ofTheApply(store)}`);
-  return applyCommands(store, []);
+  say('The pods reload their certificates within 90 s.');
 }
 
 /** An older copy of the overlay can overwrite the Ingress's Secret. */

@@ -1,6 +1,6 @@
 import { usageFailure } from '../output/failure.ts';
-import { type Files, readText } from './files.ts';
-import { GITIGNORE } from './secrets.ts';
+import type { Files } from './files.ts';
+import { opensPort, type S3Access, s3AccessOf } from './s3-access.ts';
 import { UPSTREAM } from './upstream.ts';
 
 /** The folder of an overlay that holds all that `init --restore` adds, so that it is easy to remove afterwards. */
@@ -9,21 +9,9 @@ export const RESTORE = 'restore';
 /** The cluster backup that a new cluster starts from, and what its pods need to read it. */
 export type Source =
   | { readonly kind: 'volume'; readonly backup: string }
-  | {
-      readonly kind: 's3';
-      readonly backup: string;
-      /** Lines of the form `AWS_NAME=VALUE`. */
-      readonly variables: readonly string[];
-      readonly hasKeys: boolean;
-      readonly port: number;
-      /** The certificates of a private CA. */
-      readonly authority: string | undefined;
-    };
+  | ({ readonly kind: 's3'; readonly backup: string } & S3Access);
 
 const BACKUP = /^(s3:\/\/[\w.-]+|\/backups)(\/[^/?#\n]+)*\/\d{4}-\d\d-\d\dT\d{6}Z(\.\w+)?$/;
-const KEYS = ['AWS_ACCESS_KEY_ID', 'AWS_SECRET_ACCESS_KEY'];
-const ENDPOINTS = ['AWS_ENDPOINT_URL_S3', 'AWS_ENDPOINT_URL'];
-const ADDRESS = ['AWS_REGION', 'AWS_DEFAULT_REGION', ...ENDPOINTS];
 
 /** Checks the argument of `--restore`. It does not read the backup, which only the pods may be able to reach. */
 export function sourceOf(text: string, env: NodeJS.ProcessEnv): Source {
@@ -34,24 +22,7 @@ export function sourceOf(text: string, env: NodeJS.ProcessEnv): Source {
       '--restore needs a cluster backup: s3://BUCKET/PREFIX/TIME, or /backups/TIME on a backup volume. "circlet backup --from LOCATION" lists the times.',
     );
   if (backup.startsWith('/')) return { kind: 'volume', backup };
-  const valueOf = (name: string): string => env[name]?.trim() ?? '';
-  const keys = KEYS.filter(valueOf);
-  if (keys.length === 1) throw usageFailure(`set both ${KEYS.join(' and ')}, or neither.`);
-  const hasKeys = keys.length > 0;
-  const names = hasKeys ? [...KEYS, 'AWS_SESSION_TOKEN', ...ADDRESS] : ADDRESS;
-  const variables = names.filter(valueOf).map((name) => `${name}=${valueOf(name)}`);
-  const bundle = valueOf('AWS_CA_BUNDLE');
-  const authority = bundle === '' ? undefined : readText(bundle);
-  if (authority !== undefined) variables.push('AWS_CA_BUNDLE=/ca/restore/ca.crt');
-  const endpoint = ENDPOINTS.find(valueOf);
-  const port = endpoint === undefined ? 443 : portOf(endpoint, valueOf(endpoint));
-  return { kind: 's3', backup, variables, hasKeys, port, authority };
-}
-
-function portOf(variable: string, url: string): number {
-  if (!/^https?:\/\/[^@?#]+$/.test(url) || !URL.canParse(url))
-    throw usageFailure(`${variable} must be an http:// or https:// URL without credentials or a query.`);
-  return Number(new URL(url).port || (url.startsWith('https') ? 443 : 80));
+  return { kind: 's3', backup, ...s3AccessOf(env, '/ca/restore/ca.crt') };
 }
 
 /** Returns the files of the folder {@link RESTORE}, which is a kustomize component. */
@@ -66,13 +37,11 @@ export function restoreFiles(source: Source): Files {
     // In the Secret, these would replace all AWS_* variables, including those that give the pod its identity.
     !hasKeys && variables.map(literal).join(''),
     authority !== undefined && '  - name: circlet-restore-ca\n    files: [ca.crt]\n',
-    hasKeys && 'secretGenerator:\n  - name: circlet-restore-s3\n    envs: [secrets/s3.env]\n',
     PATCHES,
-    port !== 443 && opensPort(port),
+    port !== 443 && `${opensPort(port)}\n`,
   ];
   return {
     'kustomization.yaml': parts.filter((part) => part !== false).join(''),
-    ...(hasKeys && { 'secrets/.gitignore': GITIGNORE, 'secrets/s3.env': `${variables.join('\n')}\n` }),
     ...(authority !== undefined && { 'ca.crt': authority }),
   };
 }
@@ -82,7 +51,7 @@ export function notesOnRestore(source: Source): string[] {
     source.kind === 'volume'
       ? 'Its pods wait until their namespace has a claim named circlet-backups that holds the backup.'
       : source.hasKeys
-        ? `Its pods read the backup with your AWS_* variables, which are now in ${RESTORE}/secrets/s3.env. Git ignores that too.`
+        ? 'Its pods read the backup with your AWS_* variables, which are now in the Secret circlet-restore-s3.'
         : 'AWS_ACCESS_KEY_ID is not set, so give the service account "storage" an identity that may read the backup.';
   return [`The cluster starts from ${source.backup}, and makes no backups of its own.`, access];
 }
@@ -114,9 +83,4 @@ const MOUNTS_CLAIM = `      - op: add
       - op: add
         path: /spec/template/spec/initContainers/0/volumeMounts/-
         value: { name: source, mountPath: /source, readOnly: true }
-`;
-
-const opensPort = (port: number): string => `  - target: { kind: NetworkPolicy, name: circlet-storage }
-    patch: |-
-      - { op: add, path: /spec/egress/-, value: { ports: [{ port: ${port} }] } }
 `;

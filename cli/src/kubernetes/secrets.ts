@@ -5,14 +5,8 @@ import { nkeys } from '@nats-io/transport-node';
 /** The DNS names that the NATS StatefulSet and its Service give the servers. */
 export const NATS_SERVERS = ['nats-0.nats', 'nats-1.nats', 'nats-2.nats'];
 
-/** The files from which every overlay generates its Secrets. */
-export const SECRETS = [
-  'cluster',
-  'access.json',
-  'storage.seed',
-  'coordinator.seed',
-  'nats-keys.conf',
-] as const;
+/** The secrets of every cluster. */
+type SecretFile = 'cluster' | 'access.json' | 'storage.seed' | 'coordinator.seed' | 'nats-keys.conf';
 
 /** For a folder of secrets. It is itself committed, so that it also guards a clone into which they are copied. */
 export const GITIGNORE = '*\n!.gitignore\n# The CA certificate is public.\n!ca.crt\n';
@@ -36,7 +30,7 @@ export function newRoutePassword(): string {
 }
 
 /** Returns a new set of random secrets. The seeds match only the nats-keys.conf of the same set. */
-export function newSecretFiles(tokens: readonly object[]): Record<(typeof SECRETS)[number], string> {
+export function newSecretFiles(tokens: readonly object[]): Record<SecretFile, string> {
   const [storage, coordinator] = [newNkey(), newNkey()];
   const password = newRoutePassword();
   return {

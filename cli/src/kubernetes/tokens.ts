@@ -111,7 +111,7 @@ export function applicationSecret(
     kind: 'Secret',
     metadata: { name: applicationSecretName(name), namespace },
     stringData: {
-      CIRCLET_URL: `https://circlet.${store.namespace}.svc`,
+      CIRCLET_URL: `${store.kustomization.hasComponent('https') ? 'https' : 'http'}://circlet.${store.namespace}.svc`,
       CIRCLET_TOKEN: token,
       'ca.crt': store.read('ca.crt'),
     },
@@ -148,18 +148,12 @@ export function withData(
   );
 }
 
-/** The commands that bring these changed files to Kubernetes. */
+/** The commands that bring the applications' Secrets among these changed files to their namespaces. */
 export function applyCommands(store: SecretStore, changed: readonly string[]): string[] {
-  return [
-    ...(store.needsApply ? [`kubectl apply -k ${shellWord(store.directory)}`] : []),
-    ...applicationsIn(store)
-      .filter(({ file }) => changed.includes(file))
-      .map(({ file }) => `kubectl apply -f ${shellWord(store.path(file))}`),
-  ];
+  return applicationsIn(store)
+    .filter(({ file }) => changed.includes(file))
+    .map(({ file }) => `kubectl apply -f ${shellWord(store.path(file))}`);
 }
-
-/** Ends a sentence that says how soon a change takes effect. */
-export const ofTheApply = ({ needsApply }: SecretStore): string => (needsApply ? ' of the apply:' : '.');
 
 export function formatGrants(grants: TokenEntry['grants']): string {
   return grants.map(({ may, buckets }) => `${may.join()} on ${buckets.join()}`).join('; ');

@@ -79,7 +79,7 @@ test('upgrade warns once of a repeated key, and changes its last value', async (
   expect(readFileSync(file, 'utf8')).toContain('newTag: first\n    newTag: "2.0"');
 });
 
-test.each([['upgrade'], ['renew'], ['grant', 'shop', '--bucket', 'carts'], ['rotate', 'nkeys'], ['recover']])(
+test.each([['upgrade'], ['renew'], ['grant', 'shop', '--bucket', 'carts'], ['rotate', 'nkeys']])(
   'kubernetes %s names the line of invalid YAML, and changes no file',
   async (command, ...args) => {
     const directory = await newOverlay();

@@ -9,7 +9,18 @@ import { credentialsFrom } from './token-source.ts';
 /** Declares, parses and validates the options that commands share. */
 export type Format = 'table' | 'json';
 
+/** The way to the cluster of `--overlay`. */
+export interface OverlayConnection {
+  readonly url: string;
+  readonly admin: string;
+  /** Makes this process trust the cluster's CA, and returns the admin token. */
+  signIn(): string;
+  /** Returns what Kubernetes has yet to roll out, and the number of storage pods that it aims at. */
+  rollout(): { readonly unfinished: readonly string[]; readonly members: number | undefined };
+}
+
 export interface GlobalOptions {
+  readonly connection?: OverlayConnection;
   readonly url?: readonly string[];
   /** The token is never an argument, because every user of the machine can see arguments. */
   readonly tokenFile?: string;
@@ -45,6 +56,12 @@ export function addGlobalOptions(program: Command): void {
     )
     .addOption(
       withVariable(
+        'CIRCLET_OVERLAY',
+        new Option('--overlay <dir>', 'connect through kubectl to the cluster of this overlay, as its admin'),
+      ),
+    )
+    .addOption(
+      withVariable(
         'CIRCLET_TOKEN_FILE',
         new Option('--token-file <file>', 'file with the bearer token (default: the token in CIRCLET_TOKEN)'),
       ),
@@ -56,6 +73,25 @@ export function addGlobalOptions(program: Command): void {
       ).argParser(parseTimeout),
     )
     .addOption(new Option('-o <format>', 'output format').choices(['table', 'json']).default('table'));
+}
+
+/** Points a command at the cluster of `--overlay`. An argument takes precedence over a variable. */
+export async function applyOverlay(program: Command, running: Command): Promise<void> {
+  const { overlay } = program.opts<{ overlay?: string }>();
+  if (overlay === undefined) return;
+  const sources = ['url', 'admin'].map((name) => running.getOptionValueSourceWithGlobals(name));
+  const own = program.getOptionValueSource('overlay');
+  if (own === 'env' && sources.includes('cli')) return;
+  if (sources.includes(own))
+    throw usageFailure(
+      own === 'env'
+        ? 'CIRCLET_OVERLAY and CIRCLET_URL or CIRCLET_ADMIN are set. Unset one, or give --overlay or --url.'
+        : 'give either --overlay, or --url and --admin.',
+    );
+  const connection = await (await import('../kubernetes/connection.ts')).connectTo(overlay);
+  // The program's values take precedence over those of its commands.
+  for (const [name, value] of Object.entries({ connection, url: [connection.url], admin: connection.admin }))
+    program.setOptionValueWithSource(name, value, 'implied');
 }
 
 export function addQuorumOptions(command: Command): void {
@@ -100,8 +136,8 @@ export function addAdminOption(command: Command): void {
   );
   // Otherwise a command meant for the cluster at --url would act on the default local one.
   command.hook('preAction', (_, running) => {
-    const { url } = running.optsWithGlobals<GlobalOptions>();
-    if (url !== undefined && command.getOptionValueSource('admin') === 'default')
+    const { url, connection } = running.optsWithGlobals<GlobalOptions>();
+    if (url !== undefined && connection === undefined && command.getOptionValueSource('admin') === 'default')
       throw usageFailure(NO_ADMIN);
   });
 }
@@ -146,11 +182,13 @@ export function connectionArguments(command: Command): string[] {
     url = [],
     admin = '',
     tokenFile = '',
-  } = command.optsWithGlobals<GlobalOptions & { admin?: string }>();
+    overlay = '',
+  } = command.optsWithGlobals<GlobalOptions & { admin?: string; overlay?: string }>();
   const given = (name: string, flag: string, value: string): string[] =>
     command.getOptionValueSourceWithGlobals(name) === 'cli' ? [flag, value] : [];
   return [
     ...(admin === '' ? given('url', '--url', url.join(',')) : given('admin', '--admin', admin)),
+    ...given('overlay', '--overlay', overlay),
     ...given('tokenFile', '--token-file', tokenFile),
   ];
 }

@@ -12,8 +12,15 @@ export type Credentials = Pick<ConnectOptions, 'token' | 'transport'>;
 const pipes = new Map<string, TokenPipe>();
 
 /** Returns the options with which a client sends the token, or throws if the file holds none. */
-export function credentialsFrom({ tokenFile: path }: { readonly tokenFile?: string }): Credentials {
-  if (path === undefined) return { token: process.env['CIRCLET_TOKEN']?.trim() || undefined };
+export function credentialsFrom({
+  tokenFile: path,
+  connection,
+}: {
+  readonly tokenFile?: string;
+  readonly connection?: { signIn(): string };
+}): Credentials {
+  const ofOverlay = connection?.signIn();
+  if (path === undefined) return { token: process.env['CIRCLET_TOKEN']?.trim() || ofOverlay };
   checkStdinUse(path, 'token');
   const known = pipes.get(path);
   if (known !== undefined) return known.credentials;

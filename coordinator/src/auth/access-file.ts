@@ -1,6 +1,7 @@
 import { type Access, type AccessEntry, AccessError, parseAccess } from '@circlet/shared/api/access-file.ts';
 import { ignoredLogEvent } from '@circlet/shared/config/ignored-settings.ts';
 import type { LogEvent } from '@circlet/shared/host/machine.ts';
+import { hash } from '../node/builtins.ts';
 import { watchFiles } from '../node/watch-files.ts';
 
 export { type Access, type AccessEntry, AccessError, parseAccess };
@@ -12,7 +13,7 @@ export { type Access, type AccessEntry, AccessError, parseAccess };
 export function watchAccess(
   path: string,
   log: (event: LogEvent) => void,
-  adopt: (access: Access) => void,
+  adopt: (access: Access, fileSha256: string) => void,
 ): { close(): void } {
   let current: Access['tokens'] = new Map();
   let fields: Record<string, string> = {};
@@ -20,7 +21,7 @@ export function watchAccess(
     return watchFiles([path], {
       adopt: ([text = '']) => {
         const access = parseAccess(text, (why) => log(ignoredLogEvent({ setting: path, why })));
-        adopt(access);
+        adopt(access, hash('sha256', text, 'hex'));
         fields = changedNames(current, access.tokens);
         current = access.tokens;
       },

@@ -37,6 +37,8 @@ interface Entitlement {
 
 /** Authenticates requests by their `Authorization` header, and enforces each principal's rate limit. */
 export class Authenticator {
+  /** Identifies the access file in force, so that an operator can tell when a change has arrived. */
+  fileSha256: string | undefined;
   private readonly options: AuthenticatorOptions;
   private roles: Access['roles'] = new Map();
   /** The access file's tokens and, below, the verified JWTs, both keyed by the token's SHA-256. */
@@ -53,7 +55,8 @@ export class Authenticator {
    * Applies a new access file. Cached JWTs and rate limits were derived from the old one, so they are
    * dropped.
    */
-  adopt({ tokens, roles }: Access): void {
+  adopt({ tokens, roles }: Access, fileSha256?: string): void {
+    this.fileSha256 = fileSha256;
     this.roles = roles;
     this.tokens = new Map(
       [...tokens].map(([id, entry]) => [

@@ -41,7 +41,9 @@ export interface AppOptions {
   /** Modules that merge siblings, in addition to the built-in `siblings` and `lww`. Default: none. */
   readonly reconcilers?: ReconcilerPort;
   /** If undefined, requests need no credentials and have all rights. */
-  readonly authenticator?: Pick<Authenticator, 'authenticate'> | undefined;
+  readonly authenticator?:
+    | (Pick<Authenticator, 'authenticate'> & { readonly fileSha256?: string | undefined })
+    | undefined;
   /** When the tokens and certificates expire. */
   readonly expiries?: (() => readonly CredentialExpiry[]) | undefined;
   /** Origins of web pages that may call the API. Default: none. */

@@ -1,15 +1,4 @@
 apiVersion: v1
-kind: Namespace
-metadata:
-  annotations:
-    argocd.argoproj.io/sync-options: Prune=false,Delete=false
-    kustomize.toolkit.fluxcd.io/prune: disabled
-  labels:
-    pod-security.kubernetes.io/enforce: restricted
-    pod-security.kubernetes.io/warn: restricted
-  name: circlet-dev
----
-apiVersion: v1
 automountServiceAccountToken: false
 kind: ServiceAccount
 metadata:
@@ -248,51 +237,6 @@ kind: ConfigMap
 metadata:
   name: nats-fggdc74kkb
   namespace: circlet-dev
----
-apiVersion: v1
-data:
-  access.json: ""
-kind: Secret
-metadata:
-  name: circlet-access
-  namespace: circlet-dev
-type: Opaque
----
-apiVersion: v1
-data:
-  secrets: ""
-kind: Secret
-metadata:
-  name: circlet-cluster-hf8m7tf4ft
-  namespace: circlet-dev
-type: Opaque
----
-apiVersion: v1
-data:
-  seed: ""
-kind: Secret
-metadata:
-  name: circlet-nats-coordinator-h574f7tb98
-  namespace: circlet-dev
-type: Opaque
----
-apiVersion: v1
-data:
-  keys.conf: ""
-kind: Secret
-metadata:
-  name: circlet-nats-keys-c9b472d4kt
-  namespace: circlet-dev
-type: Opaque
----
-apiVersion: v1
-data:
-  seed: ""
-kind: Secret
-metadata:
-  name: circlet-nats-storage-h574f7tb98
-  namespace: circlet-dev
-type: Opaque
 ---
 apiVersion: v1
 kind: Service
@@ -537,7 +481,7 @@ spec:
       - name: cluster
         secret:
           defaultMode: 292
-          secretName: circlet-cluster-hf8m7tf4ft
+          secretName: circlet-cluster
       - name: access
         secret:
           defaultMode: 292
@@ -545,7 +489,7 @@ spec:
       - name: nats
         secret:
           defaultMode: 292
-          secretName: circlet-nats-coordinator-h574f7tb98
+          secretName: circlet-nats-coordinator
       - emptyDir:
           sizeLimit: 64Mi
         name: tmp
@@ -755,7 +699,7 @@ spec:
       - name: keys
         secret:
           defaultMode: 292
-          secretName: circlet-nats-keys-c9b472d4kt
+          secretName: circlet-nats-keys
       - emptyDir:
           sizeLimit: 1Mi
         name: run
@@ -905,11 +849,11 @@ spec:
       - name: cluster
         secret:
           defaultMode: 292
-          secretName: circlet-cluster-hf8m7tf4ft
+          secretName: circlet-cluster
       - name: nats
         secret:
           defaultMode: 292
-          secretName: circlet-nats-storage-h574f7tb98
+          secretName: circlet-nats-storage
       - name: api
         projected:
           sources:

@@ -1,15 +1,4 @@
 apiVersion: v1
-kind: Namespace
-metadata:
-  annotations:
-    argocd.argoproj.io/sync-options: Prune=false,Delete=false
-    kustomize.toolkit.fluxcd.io/prune: disabled
-  labels:
-    pod-security.kubernetes.io/enforce: restricted
-    pod-security.kubernetes.io/warn: restricted
-  name: circlet-production
----
-apiVersion: v1
 automountServiceAccountToken: false
 kind: ServiceAccount
 metadata:
@@ -1904,51 +1893,6 @@ metadata:
   namespace: circlet-production
 ---
 apiVersion: v1
-data:
-  access.json: ""
-kind: Secret
-metadata:
-  name: circlet-access
-  namespace: circlet-production
-type: Opaque
----
-apiVersion: v1
-data:
-  secrets: ""
-kind: Secret
-metadata:
-  name: circlet-cluster-hf8m7tf4ft
-  namespace: circlet-production
-type: Opaque
----
-apiVersion: v1
-data:
-  seed: ""
-kind: Secret
-metadata:
-  name: circlet-nats-coordinator-h574f7tb98
-  namespace: circlet-production
-type: Opaque
----
-apiVersion: v1
-data:
-  keys.conf: ""
-kind: Secret
-metadata:
-  name: circlet-nats-keys-c9b472d4kt
-  namespace: circlet-production
-type: Opaque
----
-apiVersion: v1
-data:
-  seed: ""
-kind: Secret
-metadata:
-  name: circlet-nats-storage-h574f7tb98
-  namespace: circlet-production
-type: Opaque
----
-apiVersion: v1
 kind: Service
 metadata:
   labels:
@@ -2192,7 +2136,7 @@ spec:
       - name: cluster
         secret:
           defaultMode: 292
-          secretName: circlet-cluster-hf8m7tf4ft
+          secretName: circlet-cluster
       - name: access
         secret:
           defaultMode: 292
@@ -2200,7 +2144,7 @@ spec:
       - name: nats
         secret:
           defaultMode: 292
-          secretName: circlet-nats-coordinator-h574f7tb98
+          secretName: circlet-nats-coordinator
       - emptyDir:
           sizeLimit: 64Mi
         name: tmp
@@ -2383,7 +2327,7 @@ spec:
       - name: keys
         secret:
           defaultMode: 292
-          secretName: circlet-nats-keys-c9b472d4kt
+          secretName: circlet-nats-keys
       - emptyDir:
           sizeLimit: 1Mi
         name: run
@@ -2555,11 +2499,11 @@ spec:
       - name: cluster
         secret:
           defaultMode: 292
-          secretName: circlet-cluster-hf8m7tf4ft
+          secretName: circlet-cluster
       - name: nats
         secret:
           defaultMode: 292
-          secretName: circlet-nats-storage-h574f7tb98
+          secretName: circlet-nats-storage
       - name: api
         projected:
           sources:

@@ -1,15 +1,4 @@
 apiVersion: v1
-kind: Namespace
-metadata:
-  annotations:
-    argocd.argoproj.io/sync-options: Prune=false,Delete=false
-    kustomize.toolkit.fluxcd.io/prune: disabled
-  labels:
-    pod-security.kubernetes.io/enforce: restricted
-    pod-security.kubernetes.io/warn: restricted
-  name: circlet-staging
----
-apiVersion: v1
 automountServiceAccountToken: false
 kind: ServiceAccount
 metadata:
@@ -1955,51 +1944,6 @@ metadata:
   namespace: circlet-staging
 ---
 apiVersion: v1
-data:
-  access.json: ""
-kind: Secret
-metadata:
-  name: circlet-access
-  namespace: circlet-staging
-type: Opaque
----
-apiVersion: v1
-data:
-  secrets: ""
-kind: Secret
-metadata:
-  name: circlet-cluster-hf8m7tf4ft
-  namespace: circlet-staging
-type: Opaque
----
-apiVersion: v1
-data:
-  seed: ""
-kind: Secret
-metadata:
-  name: circlet-nats-coordinator-h574f7tb98
-  namespace: circlet-staging
-type: Opaque
----
-apiVersion: v1
-data:
-  keys.conf: ""
-kind: Secret
-metadata:
-  name: circlet-nats-keys-c9b472d4kt
-  namespace: circlet-staging
-type: Opaque
----
-apiVersion: v1
-data:
-  seed: ""
-kind: Secret
-metadata:
-  name: circlet-nats-storage-h574f7tb98
-  namespace: circlet-staging
-type: Opaque
----
-apiVersion: v1
 kind: Service
 metadata:
   labels:
@@ -2100,24 +2044,6 @@ spec:
   selector:
     app.kubernetes.io/component: storage
     app.kubernetes.io/name: circlet
----
-apiVersion: v1
-kind: PersistentVolumeClaim
-metadata:
-  annotations:
-    argocd.argoproj.io/sync-options: Prune=false,Delete=false
-    kustomize.toolkit.fluxcd.io/prune: disabled
-  labels:
-    app.kubernetes.io/component: backup
-    app.kubernetes.io/name: circlet
-  name: circlet-backups
-  namespace: circlet-staging
-spec:
-  accessModes:
-  - ReadWriteMany
-  resources:
-    requests:
-      storage: 200Gi
 ---
 apiVersion: apps/v1
 kind: Deployment
@@ -2339,7 +2265,7 @@ spec:
       - name: cluster
         secret:
           defaultMode: 292
-          secretName: circlet-cluster-hf8m7tf4ft
+          secretName: circlet-cluster
       - name: access
         secret:
           defaultMode: 292
@@ -2347,7 +2273,7 @@ spec:
       - name: nats
         secret:
           defaultMode: 292
-          secretName: circlet-nats-coordinator-h574f7tb98
+          secretName: circlet-nats-coordinator
       - emptyDir:
           sizeLimit: 64Mi
         name: tmp
@@ -2561,7 +2487,7 @@ spec:
       - name: keys
         secret:
           defaultMode: 292
-          secretName: circlet-nats-keys-c9b472d4kt
+          secretName: circlet-nats-keys
       - emptyDir:
           sizeLimit: 1Mi
         name: run
@@ -2796,11 +2722,11 @@ spec:
       - name: cluster
         secret:
           defaultMode: 292
-          secretName: circlet-cluster-hf8m7tf4ft
+          secretName: circlet-cluster
       - name: nats
         secret:
           defaultMode: 292
-          secretName: circlet-nats-storage-h574f7tb98
+          secretName: circlet-nats-storage
       - name: api
         projected:
           sources:

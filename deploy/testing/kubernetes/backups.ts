@@ -8,12 +8,11 @@ import { must } from '@circlet/shared/assert.ts';
 import { startS3Server } from '@circlet/storage/testing/s3-server.ts';
 import { onTestFinished, vi } from 'vitest';
 import { issue, newAuthority, newKey } from '../../../cli/src/kubernetes/authority.ts';
-import { type Changes, circlet, deploy } from './overlay.ts';
+import { type Changes, circlet, connected, deploy } from './overlay.ts';
 import {
   CONTROL_PLANE,
   DRILL_NAMESPACE,
   INIT_OPTIONS,
-  NAMESPACE,
   OVERLAY,
   REGISTRY,
   SHARED_CLASS,
@@ -84,9 +83,7 @@ export async function provideS3(): Promise<Store> {
 
 /** What the manual adds to the overlay for backups on a volume. Nothing, if the cluster has no class for one. */
 export function backupVolume(): Changes {
-  if (SHARED_CLASS === undefined) return {};
-  const patches = commands('YOUR-RWX-CLASS', { 'YOUR-RWX-CLASS': SHARED_CLASS });
-  return { components: ['backup'], entries: { patches } };
+  return SHARED_CLASS === undefined ? {} : { components: ['backup'] };
 }
 
 /** Runs the daily job now, waits for this end, and returns its log. */
@@ -118,16 +115,4 @@ export async function startDrill(backup: string): Promise<void> {
 }
 
 /** Runs a script once the cluster of the overlay `drill` is healthy. */
-export async function inDrill(script: string): Promise<string> {
-  const there = { [NAMESPACE]: DRILL_NAMESPACE };
-  await manual('rollout status deployment/coordinator', {
-    ...there,
-    'rollout status': 'rollout status --timeout=4m',
-  });
-  return await manual('port-forward', {
-    ...there,
-    'my-cluster': 'drill',
-    '8180 &': '8180 >&2 &',
-    ' --members 6': ` >&2\n${script}`,
-  });
-}
+export const inDrill = (script: string) => connected(script, 'drill');

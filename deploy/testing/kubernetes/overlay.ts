@@ -3,7 +3,16 @@ import { join } from 'node:path';
 import { expect, onTestFailed } from 'vitest';
 import { type Document, parse, parseDocument, type YAMLSeq } from 'yaml';
 import { pods } from './pods.ts';
-import { CLIENT_NAMESPACE, INIT_OPTIONS, NAMESPACE, OVERLAY, REGISTRY, TAG, WORK } from './settings.ts';
+import {
+  CLIENT_NAMESPACE,
+  INIT_OPTIONS,
+  NAMESPACE,
+  OVERLAY,
+  REGISTRY,
+  SHARED_CLASS,
+  TAG,
+  WORK,
+} from './settings.ts';
 import { commands, kubectl, manual, sh } from './shell.ts';
 
 /** How an overlay differs from what `circlet kubernetes init` wrote. */
@@ -23,19 +32,20 @@ export interface Changes {
 /** With three pods, every key is on all of them, so that requests fail whenever two are down. */
 const SIZE = 3;
 const KUSTOMIZATION = join(OVERLAY, 'kustomization.yaml');
+const NAMESPACE_FILE = join(OVERLAY, 'namespace.yaml');
 const ORIGINAL = join(WORK, 'original.yaml');
 /** Exists after a failed scenario, which can leave a cluster that `apply` does not repair, such as one with N=5. */
 const FAILED = join(WORK, 'failed');
 const INIT = 'circlet kubernetes init my-cluster';
 
-/** Deletes the cluster, and returns the manual's two commands that start a new one. */
+/** Deletes the cluster, and returns the manual's commands that start a new one. `init` also creates the secrets. */
 export async function startOver(): Promise<{ readonly init: string; readonly apply: string }> {
   recordFailure();
   await sh(`kubectl delete namespace --ignore-not-found --timeout=3m ${NAMESPACE} ${CLIENT_NAMESPACE}`);
   for (const path of [OVERLAY, ORIGINAL, FAILED]) rmSync(path, { recursive: true, force: true });
   const options = `--registry ${REGISTRY} --tag ${TAG} --namespace ${NAMESPACE} ${INIT_OPTIONS}`;
-  const [init = '', ...rest] = commands(INIT, { [INIT]: `${INIT} ${options}` }).split('\n');
-  return { init, apply: rest.join('\n') };
+  const [init, create, ...rest] = commands(INIT, { [INIT]: `${INIT} ${options}` }).split('\n');
+  return { init: `${init}\n${create}`, apply: rest.join('\n') };
 }
 
 /** Brings the cluster, if there is one, into a known and healthy state. Most scenarios begin with this. */
@@ -57,14 +67,26 @@ async function provideOverlay(): Promise<void> {
 /** Undoes earlier changes, makes these, and applies the overlay. */
 export async function apply(changes: Changes = {}): Promise<void> {
   edit(changes);
+  if (
+    changes.components?.includes('backup') &&
+    !readFileSync(NAMESPACE_FILE, 'utf8').includes('circlet-backups')
+  )
+    await manual('YOUR-RWX-CLASS', {
+      'YOUR-RWX-CLASS': `${SHARED_CLASS}`,
+      'namespace: circlet': `namespace: ${NAMESPACE}`,
+    });
   await sh('kubectl apply -k my-cluster');
+}
+
+/** Makes the overlay as it is now the one that later changes start from. */
+export function keepEdits(): void {
+  rmSync(ORIGINAL);
 }
 
 export function edit(changes: Changes): void {
   const { size = SIZE, tag = TAG, env = {}, literals = [], components = [], patches = [] } = changes;
   if (!existsSync(ORIGINAL)) copyFileSync(KUSTOMIZATION, ORIGINAL);
   const overlay: Document = parseDocument(readFileSync(ORIGINAL, 'utf8'));
-  if (existsSync(join(OVERLAY, 'cluster-id'))) overlay.delete('secretGenerator');
   overlay.setIn(['replicas', 0, 'count'], size);
   for (const image of [0, 1]) overlay.setIn(['images', image, 'newTag'], tag);
   const path = ['configMapGenerator', 0, 'literals'];
@@ -85,21 +107,19 @@ export function edit(changes: Changes): void {
   writeFileSync(KUSTOMIZATION, String(overlay));
 }
 
-/** Waits for the rollouts of storage and coordinators, and then for `circlet wait`. */
+/** Runs the manual's check. */
 export async function expectHealthy(size = SIZE): Promise<void> {
-  await manual('rollout status deployment/coordinator', { 'rollout status': 'rollout status --timeout=6m' });
-  // A port-forward ends with its pod.
-  await expect.poll(async () => (await pods('coordinator')).some((each) => each.isTerminating)).toBe(false);
-  const report = await manual('port-forward', { '--members 6': `--members ${size} --for 5m` });
+  const report = await manual('CIRCLET_OVERLAY', { 'circlet wait': 'circlet wait --for 8m' });
   expect(report).toContain(`healthy, with ${size} nodes`);
+  await expect.poll(async () => (await pods('coordinator')).some((each) => each.isTerminating)).toBe(false);
   await expect
     .poll(async () => (await pods('storage')).map((each) => each.isReady && !each.isTerminating))
     .toEqual(Array.from({ length: size }, () => true));
 }
 
 /** Connects as the manual says, and runs a script once the cluster is healthy. */
-export function connected(script: string): Promise<string> {
-  return manual('port-forward', { '8180 &': '8180 >&2 &', ' --members 6': ` >&2\n${script}` });
+export function connected(script: string, overlay = 'my-cluster'): Promise<string> {
+  return manual('CIRCLET_OVERLAY', { 'my-cluster': overlay, 'circlet wait': `circlet wait >&2\n${script}` });
 }
 
 export const circlet = (args: string) => connected(`circlet ${args}`);

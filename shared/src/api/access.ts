@@ -10,6 +10,10 @@ export const accessSchema = z
         may: z.array(z.enum(['read', 'write', 'list', 'admin'])),
       }),
     ),
+    fileSha256: z
+      .string()
+      .optional()
+      .describe('For `admin` on `*`: the SHA-256 of the access file in force.'),
   })
   .meta({ id: 'Access' });
 

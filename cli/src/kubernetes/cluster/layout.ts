@@ -4,12 +4,13 @@ import { type Data, decode, encode } from './kubectl.ts';
 
 /**
  * The type of the Secrets that only `circlet kubernetes` writes. A Secret's type cannot change, and kustomize always
- * sets one, so Kubernetes refuses these Secrets from an overlay that still generates them. It applies the rest.
+ * sets one, so Kubernetes refuses these Secrets from an overlay that generates them. It applies the rest.
  */
 export const KEPT = 'circlet/kept';
-/** In an overlay whose secrets have moved, this committed file says to which cluster. */
+/** This committed file of an overlay says which cluster has its secrets. */
 export const CLUSTER_ID = 'cluster-id';
 export const S3_ENV = 's3.env';
+export const RESTORE_S3_ENV = 'restore-s3.env';
 
 interface Layout {
   /** The files by their key in the Secret. The key `*` is a file with a line `KEY=VALUE` for each key. */
@@ -31,6 +32,7 @@ export const LAYOUT: Readonly<Record<string, Layout>> = {
   'circlet-nats-coordinator': { files: { seed: 'coordinator.seed' }, needsRestart: true },
   'circlet-nats-keys': { files: { 'keys.conf': 'nats-keys.conf' }, needsRestart: true },
   'circlet-backup-s3': { files: { '*': S3_ENV }, needsRestart: true },
+  'circlet-restore-s3': { files: { '*': RESTORE_S3_ENV } },
   'circlet-access': { files: { 'access.json': 'access.json' } },
   'circlet-operator': { files: { token: 'token' } },
   'circlet-ca': { files: { 'tls.crt': 'ca.crt', 'tls.key': 'ca.key' } },

@@ -1,22 +1,22 @@
 import { setTimeout as delay } from 'node:timers/promises';
 import { isTransient } from '@circlet/client/final-refusal.ts';
-import { CircletError } from '@circlet/client/index.ts';
+import { CircletError, connect, type RawClient } from '@circlet/client/index.ts';
 import { untilChosen } from '../../changes/chosen.ts';
 import { explainingAdminErrors } from '../../changes/explain.ts';
 import { planText } from '../../changes/plan-table.ts';
 import { EXIT } from '../../output/exit-codes.ts';
 import { Failure, reasonOf, usageFailure } from '../../output/failure.ts';
 import { say, sayError, sayRaw, sayWarning } from '../../output/terminal.ts';
-import type { AdminClient } from '../../support/admin.ts';
+import { AdminClient } from '../../support/admin.ts';
 import { confirm } from '../../support/input.ts';
 import { warnOnSignal } from '../../support/signals.ts';
 import { Conflict, kubectl, kubectlDelete, kubectlPatch } from '../cluster/kubectl.ts';
+import { signIn, Tunnel } from '../cluster/tunnel.ts';
 import { Kustomization } from '../kustomization.ts';
-import { openSecrets } from '../open-secrets.ts';
+import { readSecrets } from '../open-secrets.ts';
 import type { SecretStore } from '../secret-store.ts';
 import { valueAt } from '../yaml/yaml-text.ts';
 import { adviceOnTaint, type Member, planFor, type Request, type Situation, type Step } from './plan.ts';
-import { Tunnel } from './tunnel.ts';
 import { ordinalOf, OUT_OF_SERVICE, readWorkload, SHRINK, STATEFUL_SET } from './workload.ts';
 
 export interface ReplaceOptions extends Omit<Request, 'pods'> {
@@ -41,7 +41,7 @@ const AGAIN = 'Run the same command again to continue.';
 export async function replacePods(directory: string, pods: string[], options: ReplaceOptions): Promise<void> {
   const wrong = pods.find((pod) => Number.isNaN(ordinalOf(pod)));
   if (wrong !== undefined) throw usageFailure(`${wrong} is no storage pod. Give a name such as storage-1.`);
-  const store = await openSecrets(directory, 'connect');
+  const store = readSecrets(directory);
   const replacement = new Replacement(store, { ...options, pods: [...new Set(pods)].toSorted() });
   await explainingAdminErrors(`replace ${pods.join(', ')}`, replacement.run(), AGAIN);
 }
@@ -50,6 +50,7 @@ class Replacement {
   private readonly store: SecretStore;
   private readonly request: Request & ReplaceOptions;
   private readonly tunnel: Tunnel;
+  private readonly clients: Promise<{ readonly client: RawClient; readonly admin: AdminClient }>;
   private isConfirmed = false;
   private endsMs: number;
   private said = '';
@@ -57,7 +58,12 @@ class Replacement {
   constructor(store: SecretStore, request: Request & ReplaceOptions) {
     this.store = store;
     this.request = request;
-    this.tunnel = new Tunnel(store);
+    this.tunnel = new Tunnel(store.kustomization, () => readWorkload(store.namespace).coordinators);
+    const token = signIn(store);
+    this.clients = this.tunnel.open().then(({ url, admin }) => ({
+      client: connect({ url, token, retry: false }).raw,
+      admin: new AdminClient({ admin, o: 'table' }, { token }),
+    }));
     this.endsMs = performance.now() + UNCLEAR_MS_MAX;
   }
 
@@ -70,7 +76,7 @@ class Replacement {
       warnOnSignal(() => sayError(`interrupted. ${AGAIN}`));
       this.conclude(await this.follow(new Set(first.steps.map(identityOf))));
     } finally {
-      this.tunnel.close();
+      this.tunnel.abandon();
     }
   }
 
@@ -173,14 +179,14 @@ class Replacement {
   private async read(): Promise<Omit<Look, 'steps'> | string> {
     const workload = readWorkload(this.store.namespace);
     try {
-      const { client, admin } = await this.tunnel.open(workload.namespace, workload.coordinators);
+      const { client, admin } = await this.clients;
       const [{ replicas }, members] = await Promise.all([client.cluster(), client.nodes()]);
       // A coordinator that has lost NATS takes every member for down.
       if (members.every(({ status }) => status !== 'alive'))
         throw new Failure('the coordinator reaches no member.', EXIT.unavailable);
       return { situation: { ...workload, members, replicas }, admin };
     } catch (error) {
-      this.tunnel.close();
+      this.tunnel.abandon();
       if (error instanceof Failure) return error.message;
       if (error instanceof CircletError && isTransient(error)) return `${reasonOf(error)}.`;
       throw error;

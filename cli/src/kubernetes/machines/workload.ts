@@ -1,6 +1,6 @@
 import { EXIT } from '../../output/exit-codes.ts';
 import { Failure } from '../../output/failure.ts';
-import { type ApiObject, isReady, kubectlGet, uses } from '../cluster/kubectl.ts';
+import { type ApiObject, isOf, isReady, kubectlGet } from '../cluster/kubectl.ts';
 
 export const STATEFUL_SET = 'storage';
 /** The annotation of the StatefulSet that holds a {@link Shrink}. */
@@ -49,12 +49,8 @@ export interface Workload {
   /** The storage pods. */
   readonly pods: readonly Pod[];
   readonly claims: readonly Claim[];
-  readonly coordinators: readonly Coordinator[];
-}
-
-export interface Coordinator {
-  readonly name: string;
-  readonly hasTls: boolean;
+  /** The coordinator pods on Ready machines. */
+  readonly coordinators: readonly string[];
 }
 
 interface Requirement {
@@ -86,11 +82,7 @@ export function readWorkload(namespace: string): Workload {
 
 export function workloadOf(namespace: string, resources: readonly Resource[]): Workload {
   const ofKind = (wanted: string): Resource[] => resources.filter(({ kind }) => kind === wanted);
-  const podsOf = (component: string): Resource[] =>
-    ofKind('Pod').filter(
-      ({ metadata: { labels = {} } }) =>
-        labels['app.kubernetes.io/name'] === 'circlet' && labels['app.kubernetes.io/component'] === component,
-    );
+  const podsOf = (component: string): Resource[] => ofKind('Pod').filter((pod) => isOf(pod, component));
   const set = ofKind('StatefulSet').find(({ metadata }) => metadata.name === STATEFUL_SET);
   if (set?.spec?.replicas === undefined)
     throw new Failure(`the namespace ${namespace} has no StatefulSet "${STATEFUL_SET}".`, EXIT.failure);
@@ -118,7 +110,7 @@ export function workloadOf(namespace: string, resources: readonly Resource[]): W
     coordinators: podsOf('coordinator')
       .filter(({ status }) => status?.phase === 'Running')
       .filter(({ spec }) => ready.some(({ metadata }) => metadata.name === spec?.nodeName))
-      .map(({ metadata, spec }) => ({ name: metadata.name, hasTls: uses(spec, 'circlet-https') })),
+      .map(({ metadata }) => metadata.name),
   };
 }
 

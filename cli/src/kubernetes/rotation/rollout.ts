@@ -10,7 +10,7 @@ import {
   versionPattern,
   versionsOf,
 } from '../cluster/kubectl.ts';
-import { KEPT } from '../cluster/layout.ts';
+import { RELOADED_WITHIN_MS } from '../in-force.ts';
 import type { SecretStore } from '../secret-store.ts';
 import { applicationsIn } from '../tokens.ts';
 
@@ -24,24 +24,21 @@ export interface Obstacle {
 interface Expected {
   readonly secret: string;
   readonly data: Readonly<Record<string, string>>;
-  /** Whether running servers notice a change. */
+  /** Whether a pod that mounts the Secret notices a change. */
   readonly isReloaded: boolean;
 }
 
-/** The kubelet takes up to 90 s to update a mounted Secret. The rest is for the reload, and for clocks that differ. */
-const RELOADED_WITHIN_MS = 150_000;
-const HASHED = [
+const OF_NATS = [
   { secret: 'circlet-nats-keys', key: 'keys.conf', file: 'nats-keys.conf' },
   { secret: 'circlet-nats-storage', key: 'seed', file: 'storage.seed' },
   { secret: 'circlet-nats-coordinator', key: 'seed', file: 'coordinator.seed' },
 ];
 
-/** Asks Kubernetes whether every pod, also of the applications, uses the changed files. */
+/** Asks Kubernetes whether every pod, also of the applications, uses the changed files, apart from the access file. */
 export function obstacles(store: SecretStore, changed: readonly string[], restartsNats: boolean): Obstacle[] {
   const sources = [
-    ...HASHED.map((each) => ({ ...each, isReloaded: false })),
+    ...OF_NATS.map((each) => ({ ...each, isReloaded: false })),
     { secret: 'circlet-operator', key: 'token', file: 'token', isReloaded: false },
-    { secret: 'circlet-access', key: 'access.json', file: 'access.json', isReloaded: true },
     ...innerCertificates(store.namespace).flatMap(({ secret }) => {
       const isReloaded = !(restartsNats && secret === 'circlet-nats-tls');
       return [
@@ -61,22 +58,12 @@ export function obstacles(store: SecretStore, changed: readonly string[], restar
       ...obstaclesIn(contentsOf(namespace, name), {
         secret: name,
         data: secret.stringData,
-        isReloaded: false,
+        // Clients read a token's file again, but take the CA at their start.
+        isReloaded: !changed.includes('ca.crt'),
       }),
     );
   }
   return found;
-}
-
-/** Returns the earlier versions of the overlay's NATS Secrets, which an apply leaves behind. */
-export function leftoverSecrets(store: SecretStore): string[] {
-  const { secrets, pods } = contentsOf(store.namespace);
-  return HASHED.flatMap(({ secret, key, file }) =>
-    versionsOf(secret, secrets)
-      .filter((each) => each.data?.[key] !== undefined && !holds(each, { [key]: store.read(file) }))
-      .map(({ metadata }) => metadata.name)
-      .filter((name) => name !== secret && !pods.some((pod) => uses(pod.spec, name))),
-  );
 }
 
 interface Contents {
@@ -128,18 +115,32 @@ function lagOf(pod: ApiObject, secret: ApiObject | undefined, expected: Expected
   const changedMs = Math.max(
     ...[creationTimestamp, ...managedFields.flatMap(({ time }) => time ?? [])].map(Date.parse),
   );
-  // A Secret with a hash in its name changes only once the cluster keeps it.
-  if (
-    (name === expected.secret || secret.type === KEPT) &&
-    Date.parse(pod.metadata.creationTimestamp) < changedMs
-  ) {
+  if (Date.parse(pod.metadata.creationTimestamp) < changedMs) {
     if (pod.metadata.labels?.['app.kubernetes.io/component'] === 'backup')
       return 'has not finished its backup';
-    if (!expected.isReloaded) return `needs a restart to read ${name}`;
+    if (!expected.isReloaded || readsOnce(pod, name)) return `needs a restart to read ${name}`;
     if (Date.now() < changedMs + RELOADED_WITHIN_MS)
-      return `may take ${RELOADED_WITHIN_MS / 1000} s from the apply to reload ${name}`;
+      return `may take ${RELOADED_WITHIN_MS / 1000} s to reload ${name}`;
   }
   return isReady(pod) ? undefined : 'is not Ready';
+}
+
+interface PodSpec {
+  readonly containers?: readonly {
+    readonly volumeMounts?: readonly { readonly name: string; readonly subPath?: string }[];
+  }[];
+  readonly volumes?: readonly { readonly name: string }[];
+}
+
+/** Kubernetes updates neither variables nor a file that is mounted with `subPath`. */
+function readsOnce({ spec }: ApiObject, secret: string): boolean {
+  const { containers = [], volumes = [] } = spec as PodSpec;
+  const holders = volumes.filter((volume) => uses(volume, secret)).map(({ name }) => name);
+  const mounts = containers.flatMap(({ volumeMounts = [] }) => volumeMounts);
+  return (
+    uses(containers, secret) ||
+    mounts.some(({ name, subPath }) => subPath !== undefined && holders.includes(name))
+  );
 }
 
 function holds({ data }: ApiObject, expected: Expected['data']): boolean {

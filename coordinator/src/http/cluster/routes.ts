@@ -22,8 +22,12 @@ export function clusterRoutes(parts: Parts): Resource {
   const traffic = endpoint('traffic', (request) => recent.get(request));
   const events = endpoint('events', (request) => eventsReply(diagnostics, request));
   const processes = endpoint('processes', (request) => processesReply(diagnostics, request));
-  const access = endpoint('access', ({ principal: { name, grants } }) =>
-    uncachedReply(200, { name, grants }),
+  const access = endpoint('access', ({ principal: { name, grants, isOperator } }) =>
+    uncachedReply(200, {
+      name,
+      grants,
+      fileSha256: isOperator ? parts.authenticator?.fileSha256 : undefined,
+    }),
   );
   return new Hono<Env>()
     .get('/cluster', summary)

@@ -14,8 +14,7 @@ spec:
       port: 80
       targetPort: http
 ---
-# For operators: "kubectl port-forward service/circlet-admin 8180". The network policies admit only the backup
-# job.
+# The network policies admit only the backup job. Operators connect with "circlet --overlay".
 apiVersion: v1
 kind: Service
 metadata:

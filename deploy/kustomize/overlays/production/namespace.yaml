@@ -1,3 +1,4 @@
+# No kustomization lists this file, so that deleting the overlay deletes no data and no secret.
 apiVersion: v1
 kind: Namespace
 metadata:
@@ -5,7 +6,3 @@ metadata:
   labels:
     pod-security.kubernetes.io/enforce: restricted
     pod-security.kubernetes.io/warn: restricted
-  # Argo CD and Flux must never delete this, because the volumes would go with it.
-  annotations:
-    argocd.argoproj.io/sync-options: Prune=false,Delete=false
-    kustomize.toolkit.fluxcd.io/prune: disabled

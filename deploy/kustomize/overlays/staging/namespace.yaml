@@ -1,3 +1,4 @@
+# No kustomization lists this file, so that deleting the overlay deletes no data and no secret.
 apiVersion: v1
 kind: Namespace
 metadata:
@@ -5,7 +6,14 @@ metadata:
   labels:
     pod-security.kubernetes.io/enforce: restricted
     pod-security.kubernetes.io/warn: restricted
-  # Argo CD and Flux must never delete this, because the volumes would go with it.
-  annotations:
-    argocd.argoproj.io/sync-options: Prune=false,Delete=false
-    kustomize.toolkit.fluxcd.io/prune: disabled
+---
+apiVersion: v1
+kind: PersistentVolumeClaim
+metadata:
+  name: circlet-backups
+  namespace: circlet-staging
+spec:
+  # User 10001 must be able to write to the volume's root. Many ReadWriteMany drivers ignore fsGroup.
+  accessModes: [ReadWriteMany]
+  # storageClassName: YOUR-RWX-CLASS
+  resources: { requests: { storage: 200Gi } }

@@ -23,7 +23,7 @@ it('a faulty first apply is repaired, and deleting the namespace then ends all p
   await sh(`kubectl delete namespace --timeout=90s ${NAMESPACE}`);
 });
 
-it('the first start takes two commands, and spreads the replicas evenly over the zones', async () => {
+it('the first start takes three commands, and spreads the replicas evenly over the zones', async () => {
   const first = await startOver();
   await sh(`${first.init}\n${first.apply}`);
   await expectHealthy(6);

@@ -1,13 +1,41 @@
 import { expect, it } from 'vitest';
 import { expectNoFailureDuring, failuresDuring } from '../load.ts';
-import { apply, deploy, expectHealthy } from '../overlay.ts';
+import { apply, connected, deploy, expectHealthy } from '../overlay.ts';
 import { expectReplaced, expectWaiting, keepDown, pod, pods } from '../pods.ts';
+import { NAMESPACE } from '../settings.ts';
 import { kubectl, manual } from '../shell.ts';
 
 it('a rollout of coordinators resets no request', async () => {
   await deploy();
   await expectNoFailureDuring(async () => {
     await kubectl('rollout restart deployment/coordinator');
+    await expectHealthy();
+  });
+});
+
+it('a command that is given the overlay outlasts a rollout of coordinators', async () => {
+  await deploy();
+  const seen = await connected(`circlet watch rollout key > seen &
+    kubectl -n ${NAMESPACE} rollout restart deployment/coordinator >&2; circlet wait >&2
+    kubectl -n ${NAMESPACE} wait --for=delete --timeout=1m $(kubectl -n ${NAMESPACE} get pods | awk '/Terminating/ { print "pod/" $1 }') pod/none >&2
+    circlet put rollout key after --replace >&2; timeout 30 grep -m1 after <(tail -f seen); rm seen`);
+  expect(seen).toContain('after');
+});
+
+it('36 evictions of NATS pods, each as soon as the budget allows, fail no request', {
+  timeout: 1_800_000,
+}, async () => {
+  await deploy();
+  await expectNoFailureDuring(async () => {
+    for (let count = 0; count < 36; count++) {
+      const evicted = await pod(`nats-${count % 3}`);
+      const eviction = { apiVersion: 'policy/v1', kind: 'Eviction', metadata: { name: evicted.name } };
+      const path = `/api/v1/namespaces/${NAMESPACE}/pods/${evicted.name}/eviction`;
+      await expect
+        .poll(() => kubectl(`create --raw ${path} -f -`, JSON.stringify(eviction)))
+        .toContain('Success');
+      await expectReplaced(evicted);
+    }
     await expectHealthy();
   });
 });

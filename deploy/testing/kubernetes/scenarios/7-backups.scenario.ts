@@ -57,7 +57,7 @@ it('a drill only reads, and even a copy of the overlay costs production no key a
   edit({ ...production, literals: restoring(time) });
   await sh(
     `cp -a my-cluster drill; sed -i s/${NAMESPACE}/${DRILL_NAMESPACE}/ drill/*.yaml drill/secrets/saved.json
-    kubectl apply -k drill; kubectl create -f drill/secrets/saved.json`,
+    kubectl create -f drill/namespace.yaml -f drill/secrets/saved.json; kubectl apply -k drill`,
   );
   expect(await inDrill(READ)).toBe('ada 10');
   await inDrill(`${DAMAGE}; ${BACK_UP}; ${BACK_UP}; ${BACK_UP}`);
@@ -84,11 +84,7 @@ it('two nights with a node down keep the complete backups, and a degraded one re
     String.raw`get pod storage-0 -o 'jsonpath={.metadata.labels.topology\.kubernetes\.io/zone}'`,
   );
   const release = await keepDown('storage-0', `topology.kubernetes.io/zone=${zone}`);
-  const whileDown = (script: string) =>
-    manual('port-forward', {
-      '8180 &': '8180 >&2 &',
-      'circlet wait --members 6': `for _ in {1..100}; do circlet ls users >&2 && break; done\n${script}`,
-    });
+  const whileDown = (script: string) => sh(`export CIRCLET_OVERLAY=my-cluster; ${script}`);
   await whileDown(WRITE);
   for (const night of [1, 2]) expect(await runBackupJob('Failed'), `night ${night}`).toContain('degraded');
   const listing = await stored();
@@ -99,7 +95,7 @@ it('two nights with a node down keep the complete backups, and a degraded one re
   await sh(`kubectl delete namespace --timeout=4m ${NAMESPACE}`);
   await release();
   edit({ ...production, literals: restoring(time) });
-  await manual('saved.json');
+  await sh(commands('kubernetes init my-cluster').split('\n')[1]!);
   await sh(block('delete statefulset'));
   await expectHealthy();
   expect(await connected(READ)).toBe('ada 10');

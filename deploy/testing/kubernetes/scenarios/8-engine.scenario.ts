@@ -10,8 +10,7 @@ import { commands, kubectl } from '../shell.ts';
 
 /** Runs the manual's commands for each pod, without a pause between two pods. */
 async function replaceVolumes(...names: readonly string[]): Promise<void> {
-  const changes = { '--members 6': '--members 3', 'rollout status': 'rollout status --timeout=4m' };
-  await connected(names.map((name) => commands('pod=storage-0', { ...changes, 'storage-0': name })).join(''));
+  await connected(names.map((name) => commands('pod=storage-0', { 'storage-0': name })).join(''));
   await expectHealthy();
 }
 

@@ -5,7 +5,7 @@ import { previousReleaseIn } from '@circlet/cluster/testing/earlier-release.ts';
 import { LAST_RELEASE } from '@circlet/shared/testing/releases.ts';
 import { expect, it, onTestFinished } from 'vitest';
 import { expectNoFailureDuring } from '../load.ts';
-import { apply, expectHealthy, startOver } from '../overlay.ts';
+import { apply, expectHealthy, keepEdits, startOver } from '../overlay.ts';
 import { pods } from '../pods.ts';
 import { OVERLAY, TAG } from '../settings.ts';
 import { kubectl, manual, sh } from '../shell.ts';
@@ -20,14 +20,14 @@ it(`a cluster upgrades from ${LAST_RELEASE}, and rolls back with the new manifes
   const folder = mkdtempSync(join(tmpdir(), 'circlet-upgrade-'));
   onTestFinished(() => rmSync(folder, { recursive: true }));
   const released = join(previousReleaseIn(folder, LAST_RELEASE), 'bin/circlet.mjs');
-  await sh((await startOver()).init.replace(/^circlet/, `${process.execPath} ${released}`));
+  const [init = ''] = (await startOver()).init.split('\n');
+  await sh(init.replace(/^circlet/, `${process.execPath} ${released}`));
   const [upstream, kept] = [join(OVERLAY, 'upstream'), join(folder, 'upstream')];
   cpSync(upstream, kept, { recursive: true });
   await apply({ tag: LAST_RELEASE });
-  await expectRunning(LAST_RELEASE);
-  // For 30 s after the first apply, cached DNS answers may lead to only one NATS server, which the upgrade restarts.
-  // The StatefulSet's `minReadySeconds` is longer, so all three can be reached once they count as available.
-  await kubectl('wait --for=jsonpath={.status.availableReplicas}=3 --timeout=2m statefulset/nats');
+  // Only an upgraded overlay connects a command.
+  for (const workload of ['statefulset/storage', 'deployment/coordinator'])
+    await kubectl(`rollout status --timeout=6m ${workload}`);
 
   await expectNoFailureDuring(async () => {
     await manual(
@@ -35,8 +35,8 @@ it(`a cluster upgrades from ${LAST_RELEASE}, and rolls back with the new manifes
       { 'upgrade my-cluster': `upgrade my-cluster --tag ${TAG}` },
       'upgrading',
     );
+    keepEdits();
     await expectRunning(TAG);
-    await kubectl('rollout status statefulset/nats');
     await apply({ tag: LAST_RELEASE });
     await expectRunning(LAST_RELEASE);
     rmSync(upstream, { recursive: true });
