@@ -28,6 +28,15 @@ function tokenFile(token: string) {
   return join(directory, 'token');
 }
 
+const assumedRole = (key: string) =>
+  respond(
+    200,
+    `<AssumeRoleWithWebIdentityResponse><AssumeRoleWithWebIdentityResult><Credentials>
+      <AccessKeyId>${key}</AccessKeyId><SecretAccessKey>s</SecretAccessKey><SessionToken>t</SessionToken>
+      <Expiration>${new Date(Date.now() + HOUR_MS).toISOString()}</Expiration>
+    </Credentials></AssumeRoleWithWebIdentityResult></AssumeRoleWithWebIdentityResponse>`,
+  );
+
 const signers = (store: FaultProxy) =>
   store.seen.map(({ headers }) => /Credential=([^/]+)/.exec(headers.authorization ?? '')?.[1]);
 
@@ -136,15 +145,7 @@ test('a web identity is exchanged once, and again with the new token when the cr
   vi.useFakeTimers({ toFake: ['Date'] });
   onTestFinished(() => void vi.useRealTimers());
   const store = await answering(EMPTY);
-  const sts: FaultProxy = await answering((forward) =>
-    respond(
-      200,
-      `<AssumeRoleWithWebIdentityResponse><AssumeRoleWithWebIdentityResult><Credentials>
-        <AccessKeyId>key-${sts.seen.length}</AccessKeyId><SecretAccessKey>s</SecretAccessKey><SessionToken>t</SessionToken>
-        <Expiration>${new Date(Date.now() + HOUR_MS).toISOString()}</Expiration>
-      </Credentials></AssumeRoleWithWebIdentityResult></AssumeRoleWithWebIdentityResponse>`,
-    )(forward),
-  );
+  const sts: FaultProxy = await answering((forward) => assumedRole(`key-${sts.seen.length}`)(forward));
   const file = tokenFile('first');
   const repository = openS3('s3://bucket', {
     AWS_ENDPOINT_URL: store.url,
@@ -193,3 +194,44 @@ test('the agent of EKS Pod Identity supplies the credentials for S3', async () =
   expect(agent.seen[0]?.headers.authorization).toBe('token');
   expect(signers(store)).toEqual(['pod']);
 });
+
+test.each([
+  ['STS', 503, 'ServiceUnavailable'],
+  ['STS', 400, 'Throttling'],
+  ['STS', 400, 'IDPCommunicationError'],
+  ['the EKS agent', 500, 'InternalError'],
+])(
+  'a renewal of expired credentials is repeated after %s has responded %i %s',
+  async (kind, status, code) => {
+    vi.useFakeTimers({ toFake: ['Date'] });
+    onTestFinished(() => void vi.useRealTimers());
+    const store = await answering(EMPTY);
+    const source: FaultProxy = await answering((forward) => {
+      const count = source.seen.length;
+      const Expiration = new Date(Date.now() + HOUR_MS).toISOString();
+      const failure = respond(status, `<ErrorResponse><Error><Code>${code}</Code></Error></ErrorResponse>`);
+      const success =
+        kind === 'STS'
+          ? assumedRole(`key-${count}`)
+          : respond(200, { AccessKeyId: `key-${count}`, SecretAccessKey: 's', Token: 't', Expiration });
+      return (count === 2 ? failure : success)(forward);
+    });
+    const identity =
+      kind === 'STS'
+        ? {
+            AWS_ENDPOINT_URL_STS: source.url,
+            AWS_ROLE_ARN: 'role',
+            AWS_WEB_IDENTITY_TOKEN_FILE: tokenFile('t'),
+          }
+        : { AWS_CONTAINER_CREDENTIALS_FULL_URI: source.url };
+    const repository = openS3(
+      's3://bucket',
+      { AWS_ENDPOINT_URL: store.url, ...identity },
+      { clock: virtualClock() },
+    );
+    await repository.list('');
+    vi.setSystemTime(Date.now() + 24 * HOUR_MS);
+    await repository.list('');
+    expect(signers(store)).toEqual(['key-1', 'key-3']);
+  },
+);
