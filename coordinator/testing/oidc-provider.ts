@@ -29,6 +29,8 @@ export interface MockProvider {
   keys: readonly SigningKey[];
   /** Overrides the response for a path, unless it returns undefined. */
   override: (path: string) => { readonly status: number; readonly body?: string } | undefined;
+  /** Responses wait for this. */
+  gate: Promise<void>;
   /** The paths that were requested. */
   readonly requests: string[];
 }
@@ -48,7 +50,7 @@ export async function mockProvider(key: SigningKey, path = ''): Promise<MockProv
     };
     const usual = url in documents ? { status: 200, body: JSON.stringify(documents[url]) } : { status: 404 };
     const { status, body } = provider.override(url) ?? usual;
-    response.writeHead(status).end(body);
+    void provider.gate.then(() => response.writeHead(status).end(body));
   });
   await once(server.listen(0, '127.0.0.1'), 'listening');
   onTestFinished(() => {
@@ -61,6 +63,7 @@ export async function mockProvider(key: SigningKey, path = ''): Promise<MockProv
     issuer: origin + path,
     keys: [key],
     override: () => undefined,
+    gate: Promise.resolve(),
     requests: [],
   };
   return provider;

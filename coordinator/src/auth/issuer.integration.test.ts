@@ -46,6 +46,11 @@ const analyst = (iss: string, key = KEY, claims = {}) =>
   signed(key, { iss, groups: ['analysts'], ...claims });
 const travel = (ms: number) => vi.spyOn(Date, 'now').mockReturnValue(Date.now() + ms);
 
+function aSecondLater<T>(act: () => T): T {
+  travel(1_000);
+  return act();
+}
+
 describe('tokens of real providers', () => {
   const keycloak = {
     aud: ['circlet', 'account'],
@@ -233,6 +238,21 @@ describe("the provider's keys", () => {
     expect(await status(token)).toBe(ADMITTED);
     provider.keys = [];
     travel(6 * 60_000);
-    expect(await Promise.all([status(token), status(token)])).toEqual([401, 401]);
+    await expect.poll(() => aSecondLater(() => status(token))).toBe(401);
+  });
+
+  it('a hanging provider stalls no valid token, and its late answer still withdraws a key', async () => {
+    const provider = await mockProvider(KEY);
+    const { status, logged } = await coordinator({ issuer: provider.issuer });
+    const token = await analyst(provider.issuer);
+    expect(await status(token)).toBe(ADMITTED);
+    const gate = Promise.withResolvers<void>();
+    provider.gate = gate.promise;
+    provider.keys = [];
+    travel(6 * 60_000);
+    expect(await status(token)).toBe(ADMITTED);
+    expect(logged('issuer_unreachable')).toEqual([]);
+    gate.resolve();
+    await expect.poll(() => aSecondLater(() => status(token))).toBe(401);
   });
 });

@@ -67,7 +67,9 @@ export class Oidc implements Issuer {
       );
     if (roles.length === 0) return this.refuse('no_role', rolesClaim, 'no_known_role');
     const { sub: subject = '', exp = 0 } = payload;
-    return { kind: 'valid', subject, roles, untilMs: Math.min(exp * 1000, Date.now() + FRESH_MS) };
+    // Keys that await their renewal may include a withdrawn one, so their verdict is soon checked again.
+    const forMs = Date.now() - keys.fetchedAtMs < FRESH_MS ? FRESH_MS : FETCH_GAP_MS;
+    return { kind: 'valid', subject, roles, untilMs: Math.min(exp * 1000, Date.now() + forMs) };
   }
 
   private refuse(

@@ -27,6 +27,8 @@ export const FRESH_MS = 5 * 60_000;
 /** Keys stay valid for this long while the provider is unreachable. */
 const KEYS_MS = 24 * 3_600_000;
 const FETCH_MS_MAX = 5_000;
+/** Tokens wait this long for a renewal. Then the cached keys decide, while the fetch goes on. */
+const RENEWAL_WAIT_MS = 200;
 
 /**
  * Caches the signing keys of an OpenID Connect provider: fetched on first use, and kept through its outages.
@@ -49,7 +51,7 @@ export class ProviderKeys {
     if (this.keys === undefined || Date.now() - this.keys.fetchedAtMs > KEYS_MS) return await this.refetch();
     if (Date.now() >= this.renewAtMs) {
       this.renewAtMs = Date.now() + FRESH_MS;
-      this.renewal = this.refetch();
+      this.renewal = Promise.race([this.refetch(), sleep(RENEWAL_WAIT_MS)]);
     }
     await this.renewal;
     return this.keys;
