@@ -37,7 +37,7 @@ export interface NatsPorts {
 
 /**
  * Returns the configuration file of one server. With `isAlone` it lists no routes, and a running server drops
- * its routes on reload.
+ * its routes on reload. With `hasSides` it tells its clients of no other server, so they stay on their side.
  *
  * It is core NATS only: no JetStream, nothing on disk. The ping interval is short because only pings detect a
  * frozen peer. The file is valid for Debian's 2.9, which the tests use; run 2.14.3 or later in production.
@@ -46,15 +46,14 @@ export function natsConfig(
   name: string,
   own: NatsPorts,
   all: readonly NatsPorts[],
-  isAlone = false,
-  authorization = '',
+  { isAlone = false, hasSides = false, natsAuthorization: authorization = '' } = {},
 ): string {
   const others = isAlone ? [] : all.filter((other) => other !== own);
   const routes = others.map((other) => `    nats://127.0.0.1:${other.route}`);
   const cluster =
     all.length === 1
       ? ''
-      : `cluster {\n  name: circlet\n  listen: "127.0.0.1:${own.route}"\n  no_advertise: true\n  routes: [\n${routes.join('\n')}\n  ]\n}\n`;
+      : `cluster {\n  name: circlet\n  listen: "127.0.0.1:${own.route}"\n  no_advertise: ${hasSides}\n  routes: [\n${routes.join('\n')}\n  ]\n}\n`;
   return `server_name: ${name}
 listen: "127.0.0.1:${own.client}"
 max_payload: 1MB

@@ -6,6 +6,7 @@ import { runLabelled } from './run-labelled.ts';
 /** `npm run verify -- bus`: the other suites use the machine's nats-server, and this the one that the manifests ship. */
 const TESTS = [
   'cluster/e2e/bus.waiting.test.ts',
+  'cluster/e2e/bus-names.waiting.test.ts',
   'cluster/e2e/bus-faults.cluster.long.test.ts',
   'cluster/e2e/nats-bypass.cluster.test.ts',
   // These two give it the shipped configuration.

@@ -121,7 +121,7 @@ export class Homing<Link extends ZonedLink> {
     const seen = new Set([link, ...visited].map(({ server }) => server));
     this.hasMissedServer = this.options.servers.some((server) => !seen.has(server));
     const lastHome = this.home;
-    for (const { server, zone } of visited) this.zones.set(server, zone);
+    for (const { server, zone } of [link, ...visited]) this.zones.set(server, zone);
     const move = await this.choose(link, visited, mayReturn);
     const to = move !== undefined && (await this.isAsGood(move.to, link, members)) ? move.to : undefined;
     if (to?.server === this.home) this.seenMs.home = port.nowMs();

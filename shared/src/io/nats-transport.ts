@@ -58,10 +58,10 @@ export async function connectNats(options: NatsOptions): Promise<NatsTransport> 
   return transport;
 }
 
-/**
- * An advertised address may be the frozen server under another name, so a switch soon moves on to the next.
- */
-const MOVE_GREETING_MS = 500;
+/** A dead address or a silent resolver delays a switch by this much. Several must fit into {@link HOLD_MS}. */
+const HEAD_START_MS = 250;
+/** A server that takes longer to greet is no alternative to one that works. */
+const VISIT_GREETING_MS = 500;
 /** The old subscriptions stay until every server knows the new ones. Less than `lame_duck_grace_period`. */
 const OVERLAP_MS = 1_000;
 /** Permissions are fixed by reloading the servers, which does not notify clients. */
@@ -74,8 +74,6 @@ const ALARM_AGAIN_MS = 60_000;
 /** The longest that frames are held while a lost server is replaced, which normally takes some milliseconds. */
 const HOLD_MS = 1_500;
 const HELD_BYTES_MAX = 16 * 1024 * 1024;
-/** Bounds the advertised addresses that are remembered, since servers may return under new ones. */
-const ADVERTISED_MAX = 16;
 
 /** The frames that wait for the next server. */
 interface Hold {
@@ -129,7 +127,7 @@ class FailoverTransport implements NatsTransport {
     const home = must(serverFor(options.name, options.servers), 'the options name a server');
     const first = dial(options, {
       servers: () => [...new Set([home, ...fromRandom(options.servers)])],
-      greetingMs: () => DIAL_MS,
+      headStartMs: DIAL_MS,
       isOver: () => this.isClosing,
       refused: (error) => {
         throw error;
@@ -242,25 +240,36 @@ class FailoverTransport implements NatsTransport {
     }
   }
 
-  /** Dials the failed server last: a new connection to it helps if only the old connection was broken. */
+  /**
+   * Alternates between configured and advertised addresses, because either kind can fail as a whole: names with DNS, and
+   * advertised addresses behind NAT. The failed server comes after them, in case only the old connection was broken.
+   */
   private dialAfter(failed: Link): Promise<Dialled | undefined> {
     return dial(this.options, {
       servers: () => {
-        const known = new Set([...fromRandom(this.options.servers), ...fromRandom(failed.others)]);
-        known.delete(failed.server);
-        // Addresses that are no longer advertised may be dead, and each would cost a timeout.
-        return [...new Set([...known, failed.server, ...this.advertisedBy(failed)])];
+        const named = fromRandom(this.options.servers.filter((server) => server !== failed.server));
+        const told = fromRandom(this.unlisted(failed.others, [failed]));
+        const mixed = [...named.flatMap((server, i) => [server, ...told.slice(i, i + 1)]), ...told];
+        return [...new Set([...mixed, failed.server, ...this.unlisted(this.advertisedBy(failed), [])])];
       },
-      greetingMs: () => (this.current === undefined && this.hold === undefined ? DIAL_MS : MOVE_GREETING_MS),
+      headStartMs: HEAD_START_MS,
       isOver: () => !this.needsServer,
       refused: () => (this.refusedMs = performance.now()),
       missed: () => this.goDown(),
     });
   }
 
+  /** A new address displaces one that is no longer advertised, which a stranger's pod may have by now. */
   private advertisedBy({ others }: Link): readonly string[] {
-    this.advertised = [...new Set([...others, ...this.advertised])].slice(0, ADVERTISED_MAX);
+    const count = Math.max(others.length, this.advertised.length);
+    this.advertised = [...new Set([...others, ...this.advertised])].slice(0, count);
     return this.advertised;
+  }
+
+  /** Returns the addresses that are neither configured nor those of the links. */
+  private unlisted(addresses: readonly string[], links: readonly Link[]): readonly string[] {
+    const listed = [...this.options.servers.map(nameOf), ...links.map(({ address }) => address)];
+    return addresses.filter((address) => !listed.includes(address));
   }
 
   /**
@@ -268,11 +277,31 @@ class FailoverTransport implements NatsTransport {
    * because it may be a load balancer's.
    */
   private async visitOthers(here: Link, listener: TransportListener): Promise<readonly Link[]> {
-    const all = [...new Set([...this.options.servers, ...this.advertisedBy(here)])];
-    const servers = this.options.servers.length === 1 ? all : all.filter((server) => server !== here.server);
+    const { servers } = this.options;
+    const named = await this.visit(
+      servers.filter((server) => servers.length === 1 || server !== here.server),
+      listener,
+    );
+    // Each visit costs TLS handshakes, so an address that a name has led to is not dialled again.
+    const told = await this.visit(this.unlisted(this.advertisedBy(here), [here, ...named]), listener);
+    const byId = new Map<string | undefined, Link>([[here.serverId, here]]);
+    for (const link of [...named, ...told]) {
+      const same = byId.get(link.serverId) ?? link;
+      byId.set(link.serverId, same);
+      if (same === link) continue;
+      // Only under its configured name can a server be the process's home.
+      if (!servers.includes(same.server) && servers.includes(link.server)) same.server = link.server;
+      await link.close();
+    }
+    return [...byId.values()].slice(1);
+  }
+
+  /** A server that cannot be reached is no alternative. Dialling logs why, if the process ever needs it. */
+  private async visit(servers: readonly string[], listener: TransportListener): Promise<readonly Link[]> {
+    if (this.isClosing) return [];
     const visits = await Promise.allSettled(
       servers.map(async (server) =>
-        this.open({ server, connection: await connectTo(server, this.options, MOVE_GREETING_MS) }, listener),
+        this.open({ server, connection: await connectTo(server, this.options, VISIT_GREETING_MS) }, listener),
       ),
     );
     for (const [i, visit] of visits.entries()) {
@@ -282,18 +311,11 @@ class FailoverTransport implements NatsTransport {
       if (visit.status === 'rejected') this.unreachable.set(nameOf(server), String(visit.reason));
       else this.unreachable.delete(nameOf(server));
     }
-    const byId = new Map<string | undefined, Link>([[here.serverId, here]]);
-    for (const visit of visits) {
-      // A server that cannot be reached is no alternative. Dialling logs why, if the process ever needs it.
-      if (visit.status === 'rejected') continue;
-      if (byId.has(visit.value.serverId)) await visit.value.close();
-      else byId.set(visit.value.serverId, visit.value);
-    }
-    return [...byId.values()].slice(1);
+    return visits.flatMap((visit) => (visit.status === 'fulfilled' ? [visit.value] : []));
   }
 
   private async visitAgain({ server }: Link, listener: TransportListener): Promise<Link | undefined> {
-    const [visit] = await Promise.allSettled([connectTo(server, this.options, MOVE_GREETING_MS)]);
+    const [visit] = await Promise.allSettled([connectTo(server, this.options, VISIT_GREETING_MS)]);
     // If the server has failed, the link in use notices that.
     return visit.status === 'fulfilled'
       ? this.open({ server, connection: visit.value }, listener)
