@@ -44,6 +44,7 @@ spec:
         - name: nats
           image: nats:2.14.10-alpine
           args: [--config, /etc/nats/nats.conf]
+          terminationMessagePolicy: FallbackToLogsOnError
           ports:
             - name: client
               containerPort: 4222
