@@ -9,9 +9,8 @@ spec:
   serviceName: nats
   replicas: 3
   podManagementPolicy: Parallel
-  # DNS may return a replaced pod's old address for 30 s. A faster rollout could make all three servers
-  # unreachable.
-  minReadySeconds: 35
+  # Lets a new server form its routes, and clients learn its address, before the next one stops.
+  minReadySeconds: 5
   selector:
     matchLabels: *labels
   template:
