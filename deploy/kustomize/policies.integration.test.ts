@@ -112,7 +112,8 @@ describe.each([...OVERLAYS, ...(hasKubectl ? ['generated'] : [])])('the %s overl
       for (const container of containersOf(pod)) {
         const ports = container.ports?.map(({ name }) => name) ?? [];
         const probes = [container.startupProbe, container.readinessProbe, container.livenessProbe];
-        for (const probe of probes) if (probe !== undefined) expect(ports).toContain(probe.httpGet.port);
+        for (const probe of probes)
+          if (probe?.httpGet !== undefined) expect(ports).toContain(probe.httpGet.port);
         const claims = ['data'];
         for (const { name } of container.volumeMounts ?? []) expect([...volumes, ...claims]).toContain(name);
         for (const { configMapRef, secretRef } of container.envFrom ?? [])
@@ -215,6 +216,10 @@ describe.each([...OVERLAYS, ...(hasKubectl ? ['generated'] : [])])('the %s overl
   it('replaces NATS servers no faster than their DNS records expire', () => {
     const nats = ofKind('StatefulSet').find(({ metadata }) => metadata.name === 'nats');
     expect(nats?.spec.minReadySeconds).toBeGreaterThan(30);
+  });
+
+  it('lets NATS servers advertise their addresses', () => {
+    expect(natsConfig(manifests)['nats.conf']).not.toContain('no_advertise');
   });
 
   it('allows each role exactly the NATS subjects that it uses', () => {

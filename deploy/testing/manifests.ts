@@ -36,7 +36,8 @@ export interface Setting {
   };
 }
 export interface Probe {
-  readonly httpGet: { readonly port: string; readonly path: string };
+  readonly exec?: { readonly command: readonly string[] };
+  readonly httpGet?: { readonly port: string; readonly path: string };
 }
 export interface Reference {
   readonly name: string;

@@ -1842,12 +1842,12 @@ data:
     # it.
     include "tls.conf"
 
+    # The servers tell clients each other's addresses, so that a client can change servers without DNS.
     cluster {
       name: circlet
       include "tls.conf"
       include "routes.conf"
       listen: "0.0.0.0:6222"
-      no_advertise: true
       # Without TLS or a password, any process that reaches this port could publish on every subject.
       authorization { user: circlet, password: $ROUTE_PASSWORD }
       routes: $ROUTES
@@ -1889,7 +1889,7 @@ data:
     }
 kind: ConfigMap
 metadata:
-  name: nats-kb9m6fb9kh
+  name: nats-hgcc57kbdm
   namespace: circlet-production
 ---
 apiVersion: v1
@@ -2231,10 +2231,13 @@ spec:
         - containerPort: 8222
           name: monitor
         readinessProbe:
-          httpGet:
-            path: /healthz
-            port: monitor
-          periodSeconds: 5
+          exec:
+            command:
+            - sh
+            - -c
+            - wget -qO- http://127.0.0.1:8222/routez | grep -q remote_id
+          periodSeconds: 2
+          timeoutSeconds: 3
         resources:
           limits:
             memory: 256Mi
@@ -2253,6 +2256,7 @@ spec:
             path: /healthz
             port: monitor
           periodSeconds: 2
+        terminationMessagePolicy: FallbackToLogsOnError
         volumeMounts:
         - mountPath: /etc/nats
           name: config
@@ -2322,7 +2326,7 @@ spec:
         whenUnsatisfiable: ScheduleAnyway
       volumes:
       - configMap:
-          name: nats-kb9m6fb9kh
+          name: nats-hgcc57kbdm
         name: config
       - name: keys
         secret:

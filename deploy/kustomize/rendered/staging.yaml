@@ -1905,12 +1905,12 @@ data:
     # it.
     include "tls.conf"
 
+    # The servers tell clients each other's addresses, so that a client can change servers without DNS.
     cluster {
       name: circlet
       include "tls.conf"
       include "routes.conf"
       listen: "0.0.0.0:6222"
-      no_advertise: true
       # Without TLS or a password, any process that reaches this port could publish on every subject.
       authorization { user: circlet, password: $ROUTE_PASSWORD }
       routes: $ROUTES
@@ -1940,7 +1940,7 @@ data:
     # No TLS. The component "nats-tls" replaces this file.
 kind: ConfigMap
 metadata:
-  name: nats-fggdc74kkb
+  name: nats-2h76mgbck9
   namespace: circlet-staging
 ---
 apiVersion: v1
@@ -2425,10 +2425,13 @@ spec:
         - containerPort: 8222
           name: monitor
         readinessProbe:
-          httpGet:
-            path: /healthz
-            port: monitor
-          periodSeconds: 5
+          exec:
+            command:
+            - sh
+            - -c
+            - wget -qO- http://127.0.0.1:8222/routez | grep -q remote_id
+          periodSeconds: 2
+          timeoutSeconds: 3
         resources:
           limits:
             memory: 256Mi
@@ -2447,6 +2450,7 @@ spec:
             path: /healthz
             port: monitor
           periodSeconds: 2
+        terminationMessagePolicy: FallbackToLogsOnError
         volumeMounts:
         - mountPath: /etc/nats
           name: config
@@ -2482,7 +2486,7 @@ spec:
         whenUnsatisfiable: ScheduleAnyway
       volumes:
       - configMap:
-          name: nats-fggdc74kkb
+          name: nats-2h76mgbck9
         name: config
       - name: keys
         secret:

@@ -9,8 +9,9 @@ spec:
   serviceName: nats
   replicas: 3
   podManagementPolicy: Parallel
-  # Lets a new server form its routes, and clients learn its address, before the next one stops.
-  minReadySeconds: 5
+  # Pods of 0.7.0 with TLS find a server only by its name, for which DNS may return a replaced pod's address for 30 s.
+  # In an upgrade or a rollback, a faster rollout would leave them without a server.
+  minReadySeconds: 35
   selector:
     matchLabels: *labels
   template:
@@ -74,11 +75,13 @@ spec:
               port: monitor
             periodSeconds: 2
             failureThreshold: 60
+          # A new server finds the others by name. While DNS is stale it has no route, and the disruption budget must
+          # not count it.
           readinessProbe:
-            httpGet:
-              path: /healthz
-              port: monitor
-            periodSeconds: 5
+            exec:
+              command: [sh, -c, "wget -qO- http://127.0.0.1:8222/routez | grep -q remote_id"]
+            periodSeconds: 2
+            timeoutSeconds: 3
           livenessProbe:
             httpGet:
               path: /healthz

@@ -1,9 +1,9 @@
 import { expect, it } from 'vitest';
 import { expectNoFailureDuring, failuresDuring } from '../load.ts';
-import { apply, connected, deploy, expectHealthy } from '../overlay.ts';
+import { apply, connected, deploy, expectHealthy, startOver } from '../overlay.ts';
 import { expectReplaced, expectWaiting, keepDown, pod, pods } from '../pods.ts';
 import { NAMESPACE } from '../settings.ts';
-import { kubectl, manual } from '../shell.ts';
+import { kubectl, manual, sh } from '../shell.ts';
 
 it('a rollout of coordinators resets no request', async () => {
   await deploy();
@@ -36,6 +36,16 @@ it('36 evictions of NATS pods, each as soon as the budget allows, fail no reques
         .toContain('Success');
       await expectReplaced(evicted);
     }
+    await expectHealthy();
+  });
+});
+
+it('a rollout of all pods, seconds after the installation, fails no request', async () => {
+  await sh((await startOver()).init);
+  await apply();
+  await expectHealthy();
+  await expectNoFailureDuring(async () => {
+    await kubectl('rollout restart statefulset/nats statefulset/storage deployment/coordinator');
     await expectHealthy();
   });
 });
