@@ -305,6 +305,8 @@ export interface PlannedTransaction
   readonly limit?: number;
   /** After a success, the client reads the last key through the next coordinator. */
   readonly readsBack?: boolean;
+  /** Retries of the read with which a verb such as `close` begins. Default: none. */
+  readonly readRetries?: number;
 }
 
 // ---- watchers ----

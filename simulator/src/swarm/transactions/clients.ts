@@ -65,7 +65,7 @@ export class TransactionClients {
       else if (verb === 'renew') fence.renew(via, ownership);
       else fence.release(via, ownership, () => fence.acquire(via, id, () => write(ownership)));
     } else if (READING.has(verb)) {
-      this.act({ ...step, verb: 'read', retries: 0 }, (read) =>
+      this.act({ ...step, verb: 'read', retries: step.readRetries ?? 0 }, (read) =>
         read.kind === 'done' ? this.perform(step, partsOf(verb, step, read.answers), done) : done(read),
       );
     } else this.perform(step, partsOf(verb, step, []), done);

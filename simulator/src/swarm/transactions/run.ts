@@ -126,6 +126,7 @@ export class TransactionRun {
       atomicKeys,
       timeoutMs: TIMEOUT_MS,
       retries: 1,
+      readRetries: 1,
     } as const;
     this.clients.act(step, (received) => (answer = received));
     this.options.story.world.until(() => answer !== undefined, QUIET_MS);
