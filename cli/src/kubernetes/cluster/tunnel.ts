@@ -11,6 +11,7 @@ import { PortForward, PORTS } from './port-forward.ts';
 
 /** A coordinator that is deleted serves for 15 s more, and closes its connections meanwhile. */
 const CHOICE_MS = 3_000;
+const STOP_MS_MAX = 60_000;
 
 /**
  * Two local ports that lead to a coordinator's API and admin listener. A `kubectl port-forward` ends with its pod, so the
@@ -78,7 +79,8 @@ export class Tunnel {
     const { namespace } = this.overlay;
     if (pod === undefined)
       throw new Failure(`no coordinator runs. See "kubectl -n ${namespace} get pods".`, EXIT.unavailable);
-    // The earlier port-forward stays for the requests that it still carries.
+    // The earlier port-forward may still carry requests, and would not notice that its pod has gone.
+    setTimeout(() => open?.[Symbol.dispose](), STOP_MS_MAX).unref();
     this.forward = new PortForward(namespace, pod);
     return this.forward;
   }

@@ -15,10 +15,10 @@ it('a rollout of coordinators resets no request', async () => {
 
 it('a command that is given the overlay outlasts a rollout of coordinators', async () => {
   await deploy();
-  const seen = await connected(`circlet watch rollout key > seen &
+  const seen = await connected(`node "$CIRCLET_BIN" watch rollout key > seen &
     kubectl -n ${NAMESPACE} rollout restart deployment/coordinator >&2; circlet wait >&2
     kubectl -n ${NAMESPACE} wait --for=delete --timeout=1m $(kubectl -n ${NAMESPACE} get pods | awk '/Terminating/ { print "pod/" $1 }') pod/none >&2
-    circlet put rollout key after --replace >&2; timeout 30 grep -m1 after <(tail -f seen); rm seen`);
+    circlet put rollout key after --replace >&2; timeout 30 sh -c 'until grep after seen; do sleep 0.2; done'; rm seen`);
   expect(seen).toContain('after');
 });
 
