@@ -170,6 +170,11 @@ describe.each([...OVERLAYS, ...(hasKubectl ? ['generated'] : [])])('the %s overl
     expect(namespace?.metadata.labels).toMatchObject({ 'pod-security.kubernetes.io/enforce': 'restricted' });
   });
 
+  it('lets "kubectl describe" show the last error of a container that has crashed', () => {
+    const silent = containers.filter((each) => each.terminationMessagePolicy !== 'FallbackToLogsOnError');
+    expect(silent.map(({ name }) => name).filter((name) => name !== 'nats')).toEqual([]);
+  });
+
   it('gives each container resource requests, a memory limit and a pinned image', () => {
     for (const { image, resources } of containers) {
       expect(resources).toEqual({

@@ -12,6 +12,7 @@ export interface Container {
   readonly lifecycle?: { readonly preStop?: { readonly exec?: { readonly command: readonly string[] } } };
   readonly name: string;
   readonly image: string;
+  readonly terminationMessagePolicy?: string;
   readonly args?: readonly string[];
   readonly env?: readonly Setting[];
   readonly envFrom?: readonly {

@@ -44,6 +44,7 @@ spec:
       containers:
         - name: coordinator
           image: circlet-coordinator
+          terminationMessagePolicy: FallbackToLogsOnError
           ports:
             - name: http
               containerPort: 8080

@@ -50,6 +50,7 @@ spec:
       containers:
         - name: storage
           image: circlet-storage
+          terminationMessagePolicy: FallbackToLogsOnError
           ports:
             - name: metrics
               containerPort: 9464

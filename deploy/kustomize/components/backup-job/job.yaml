@@ -29,6 +29,7 @@ spec:
           containers:
             - name: circlet
               image: circlet-coordinator
+              terminationMessagePolicy: FallbackToLogsOnError
               command: [node, /app/cli/bin/circlet.mjs, backup, --all]
               env:
                 - name: CIRCLET_ADMIN

@@ -28,6 +28,7 @@ spec:
       containers:
         - name: circlet
           image: circlet-coordinator
+          terminationMessagePolicy: FallbackToLogsOnError
           command: [node, -e, "setInterval(() => {}, 3_600_000)"]
           env:
             - name: TMPDIR

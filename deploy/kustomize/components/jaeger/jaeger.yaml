@@ -26,6 +26,7 @@ spec:
       containers:
         - name: jaeger
           image: jaegertracing/jaeger:2.20.0
+          terminationMessagePolicy: FallbackToLogsOnError
           args: [--config, /etc/jaeger/config.yaml]
           env:
             - name: JAEGER_LISTEN_HOST
