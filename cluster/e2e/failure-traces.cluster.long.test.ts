@@ -1,6 +1,7 @@
+import { randomBytes } from 'node:crypto';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { preferenceList } from '../testing/client.ts';
-import { JAEGER, type Jaeger, startJaeger } from '../testing/jaeger.ts';
+import { JAEGER, type Jaeger, type JaegerSpan, startJaeger } from '../testing/jaeger.ts';
 import { type LocalCluster, startLocalCluster } from '../testing/local-cluster.ts';
 
 let jaeger: Jaeger;
@@ -60,6 +61,34 @@ describe.skipIf(JAEGER === undefined)('a cluster that samples nothing and export
   afterAll(async () => {
     await cluster.down();
     jaeger.stop();
+  });
+
+  it('Jaeger shows a sampled put as one tree, from the HTTP request to the commit on every replica', async () => {
+    const traceId = randomBytes(16).toString('hex');
+    const headers = { traceparent: `00-${traceId}-${'1'.repeat(16)}-01` };
+    const { ok } = await fetch(`${url}/v1/kv/b/secret?w=3`, { method: 'PUT', headers, body: 'secret' });
+    expect(ok).toBe(true);
+    async function commitPaths(): Promise<string[]> {
+      const spans = await jaeger.spansOf(traceId);
+      const pathTo = ({ operationName, service, references }: JaegerSpan): string => {
+        const parent = spans.find(({ spanID }) => spanID === references[0]?.spanID);
+        return `${parent === undefined ? '' : `${pathTo(parent)} > `}${service}: ${operationName}`;
+      };
+      return spans
+        .filter(({ operationName }) => operationName === 'commit')
+        .map(pathTo)
+        .toSorted();
+    }
+    const expected = owners.map((owner, i) => {
+      const call = i === 0 ? 'lead' : 'merge';
+      return [
+        ...['PUT /v1/kv/{bucket}/{key}', 'write', `${call} ${owner}`].map(
+          (name) => `circlet-coordinator: ${name}`,
+        ),
+        ...[call, 'commit'].map((name) => `circlet-storage: ${name}`),
+      ].join(' > ');
+    });
+    await expect.poll(commitPaths, { timeout: 15_000 }).toEqual(expected.toSorted());
   });
 
   it('a request that waits for a change or a lock is not traced as slow', async () => {

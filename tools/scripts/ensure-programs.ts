@@ -1,4 +1,4 @@
-import { spawnSync } from 'node:child_process';
+import { execFileSync, spawnSync } from 'node:child_process';
 import { accessSync, constants, mkdirSync } from 'node:fs';
 import { delimiter, join } from 'node:path';
 
@@ -6,6 +6,8 @@ import { delimiter, join } from 'node:path';
 interface Source {
   readonly debian?: string;
   readonly conda?: string;
+  /** For a program that neither has. */
+  readonly go?: { readonly module: string; readonly main: string };
 }
 
 const FOR_CI = {
@@ -35,7 +37,8 @@ const FOR_VERIFY = {
   'kube-apiserver': { conda: 'kubernetes-server=1.34' },
   weed: { conda: 'seaweedfs' },
   actionlint: { conda: 'actionlint' },
-  'jaeger-all-in-one': { conda: 'jaeger' },
+  // The last release that is a Go module, whose path has no /v2. The name has the version, so a change rebuilds it.
+  'jaeger-2.13.0': { go: { module: 'github.com/jaegertracing/jaeger@v1.76.0', main: './cmd/jaeger' } },
 };
 const CONDA_PREFIX = join(import.meta.dirname, '../../.tools');
 
@@ -52,7 +55,7 @@ export function findProgram(name: Program): string | undefined {
     .find(isExecutable);
 }
 
-/** Installs what is missing, with apt-get (as root) and with micromamba, and fails if a program is still missing. */
+/** Installs what is missing, with apt-get (as root), micromamba and Go, and fails if a program is still missing. */
 function ensurePrograms(programs: Readonly<Record<string, Source>>): void {
   const missing = (): string[] => Object.keys(programs).filter(isMissing);
   const debian = missing().flatMap((name) => programs[name]?.debian ?? []);
@@ -66,24 +69,37 @@ function ensurePrograms(programs: Readonly<Record<string, Source>>): void {
     mkdirSync(join(CONDA_PREFIX, 'conda-meta'), { recursive: true });
     install('micromamba', 'install', '-y', '-q', '-p', CONDA_PREFIX, '-c', 'conda-forge', ...conda);
   }
+  for (const name of missing()) {
+    const source = programs[name]?.go;
+    if (source !== undefined && has('go', 'version')) buildWithGo(name, source);
+  }
   if (missing().length === 0) return;
   process.stderr.write(
-    `These programs are missing: ${missing().join(', ')}. Install them, or run this as root with apt-get and micromamba.\n`,
+    `These programs are missing: ${missing().join(', ')}. Install them, or run this as root with apt-get, micromamba and Go.\n`,
   );
   process.exitCode = 1;
+}
+
+/** Builds in the module's own folder, because `go install` refuses a module that has a `replace`. */
+function buildWithGo(name: string, { module, main }: NonNullable<Source['go']>): void {
+  const download = execFileSync('go', ['mod', 'download', '-json', module], { encoding: 'utf8' });
+  const { Dir } = JSON.parse(download) as { readonly Dir: string };
+  // Only tests run the program, so it needs no optimisation or debugging data, which take long to make.
+  const flags = ['-gcflags=all=-N -l -dwarf=false', '-ldflags=-s -w'];
+  install('go', 'build', '-C', Dir, '-o', join(CONDA_PREFIX, 'bin', name), ...flags, main);
 }
 
 function isMissing(name: string): boolean {
   return findProgram(name as Program) === undefined;
 }
 
-function has(command: string): boolean {
-  return spawnSync(command, ['--version']).status === 0;
+function has(command: string, probe = '--version'): boolean {
+  return spawnSync(command, [probe]).status === 0;
 }
 
 function install(command: string, ...args: readonly string[]): void {
   process.stdout.write(`${command} ${args.join(' ')}\n`);
-  const env = { ...process.env, DEBIAN_FRONTEND: 'noninteractive' };
+  const env = { ...process.env, DEBIAN_FRONTEND: 'noninteractive', CGO_ENABLED: '0' };
   const { status } = spawnSync(command, args, { env, stdio: ['ignore', 'ignore', 'inherit'] });
   if (status !== 0) throw new Error(`${command} ${args[0]} failed`);
 }
