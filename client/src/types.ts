@@ -346,6 +346,8 @@ export interface ClusterInfo {
         readonly overdue: boolean;
       }
     | undefined;
+  /** Present if the nodes have reported that they have no backup location. */
+  readonly noBackupLocation?: true | undefined;
   /** The shares of keys, from 0 to 1, for which requests with the default quorums fail. Absent if all are 0. */
   readonly unavailable?:
     | {
@@ -368,6 +370,10 @@ export interface ClusterInfo {
     | undefined;
   /** Present while NATS servers are cut off from the coordinator's. `nodes` answer only through those. */
   readonly busSplit?: { readonly servers: number; readonly nodes: number } | undefined;
+  /** For an operator: present for a minute after an outage of NATS, while the coordinator cannot reach every node. */
+  readonly busRecovering?: true | undefined;
+  /** `kubernetes` or `dev`, if the coordinator runs on Kubernetes or in `circlet dev`. */
+  readonly platform?: string | undefined;
   /** The zones of the coordinator and of its NATS server, or null if unknown. Present if the nodes are in several zones. */
   readonly zones?: { readonly coordinator: string | null; readonly nats: string | null } | undefined;
   readonly version: string;

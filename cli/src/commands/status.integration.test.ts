@@ -51,6 +51,47 @@ test('status gives the age of the last backups, and warns if a complete one is o
   expect(jsonOf(await run('status', '-o', 'json'))).toMatchObject({ cluster: { backups } });
 });
 
+test('status says that no backups are made, except of a cluster of "circlet dev", and exits with 0', async () => {
+  proxy.fault = () => undefined;
+  expect(jsonOf(await run('status', '-o', 'json'))).toMatchObject({ cluster: { noBackupLocation: true } });
+  expect((await run('status')).stdout.toString()).not.toContain('backup');
+  show([node('storage-0', 'a')], { platform: undefined });
+  const { code, stdout } = await run('status');
+  expect(stdout.toString()).toMatch(/^No backups are made, because the nodes have no backup location/m);
+  expect(code).toBe(0);
+});
+
+test.each([
+  ['three pods', 'ab'],
+  ['four pods', 'abc'],
+  ['too few pods for a majority', 'a'],
+])(
+  'on Kubernetes with %s, status points to a pod that is down, and advises no change of members',
+  async (_, up) => {
+    show([...Array.from(up, (name) => node(name, 'z')), node('d', 'z', { status: 'down' })], {
+      platform: 'kubernetes',
+    });
+    const text = (await run('status')).stdout.toString();
+    expect(text).toContain('"kubectl -n NAMESPACE describe pod d"');
+    expect(text).not.toContain('cluster plan');
+  },
+);
+
+test.each([
+  ['is down', { outage: NO_NATS }],
+  ['has just returned', { busRecovering: true }],
+  ['is split', { busSplit: { servers: 1, nodes: 2 } }],
+] as const)('when NATS %s, status begins with that, and blames no node', async (_, bus) => {
+  const unavailable = { write: 1, read: 0, quorumRead: 1, atomic: 1, vnodes: [1] };
+  const down = ['s1', 's2'].map((name) => node(name, 'a', { status: 'down', obstacle: 'down' }));
+  show([node('s0', 'a'), ...down], { unavailable, ...bus });
+  const { code, stdout, stderr } = await run('status');
+  expect(code).toBe(6);
+  expect(stdout.toString()).toMatch(/^.*NATS.*\n100% of keys cannot be written/);
+  expect(stdout.toString()).not.toMatch(/Caused by|Start the nodes/);
+  expect(stderr).toMatch(/^.*NATS/);
+});
+
 test('status names a slow node and a stalled backlog, and still exits with 0', async () => {
   const slow = { replyMs: 610, othersMs: 8 };
   show([node('storage-0', 'a', { slow, backlog: 100, stalledBacklog: 4_800 }), node('storage-1', 'a')]);

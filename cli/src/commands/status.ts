@@ -1,5 +1,5 @@
 import { adviceOn } from '@circlet/shared/api/alarms.ts';
-import { causeOf, consequencesOf } from '@circlet/shared/api/availability.ts';
+import { BUS_RECOVERING, busCauseOf, causeOf, consequencesOf } from '@circlet/shared/api/availability.ts';
 import { adviceOnMembers } from '@circlet/shared/api/change-advice.ts';
 import {
   MISSING_STORE_ADVICE,
@@ -81,6 +81,7 @@ async function showStatus(options: GlobalOptions): Promise<ExitCode> {
     await writeData(loadTable(load) + recentTables(recent, Date.now()));
   }
   const problems = [
+    ...(isBusDown || cluster.busRecovering !== true ? [] : [BUS_RECOVERING]),
     ...outageOf(cluster, nodes),
     ...(isBusDown ? [] : nodeProblemsOf(nodes)),
     ...(cluster.alarms ?? []).map((alarm) => printable(`${alarm.text} ${adviceOn(alarm)}`)),
@@ -97,14 +98,16 @@ async function showStatus(options: GlobalOptions): Promise<ExitCode> {
   return problems.length === 0 ? EXIT.ok : EXIT.degraded;
 }
 
-function unavailableLines({ unavailable }: ClusterInfo, nodes: readonly NodeInfo[]): string {
-  if (unavailable === undefined) return '';
-  const lines = [...consequencesOf(unavailable), ...causeOf(nodes)];
-  return `${paint('red', lines.map(printable).join('\n'))}\n\n`;
+function unavailableLines(cluster: ClusterInfo, nodes: readonly NodeInfo[]): string {
+  const consequences = cluster.unavailable === undefined ? [] : consequencesOf(cluster.unavailable);
+  const bus = busCauseOf(cluster);
+  const lines = bus === undefined ? [...consequences, ...causeOf(nodes)] : [bus, ...consequences];
+  return lines.length === 0 ? '' : `${paint('red', lines.map(printable).join('\n'))}\n\n`;
 }
 
 /** Says what to do about members that are down or cannot write. */
 function adviceLines(cluster: ClusterInfo, nodes: readonly NodeInfo[]): string {
+  if (busCauseOf(cluster) !== undefined) return '';
   const down = nodes.filter(({ status, removed }) => status === 'down' && removed !== true);
   if (down.length === 0 && !nodes.some(({ readOnly }) => readOnly)) return '';
   const alive = nodes.filter(({ status }) => status !== 'down');
@@ -268,11 +271,14 @@ function documentOf(cluster: ClusterInfo, nodes: readonly Node[]): object {
       partitions: cluster.partitions,
       reaping: cluster.reaping,
       backups: cluster.backups,
+      noBackupLocation: cluster.noBackupLocation,
       alarms: cluster.alarms,
       expiring: cluster.expiring,
       unavailable: cluster.unavailable,
       outage: cluster.outage ?? null,
       busSplit: cluster.busSplit,
+      busRecovering: cluster.busRecovering,
+      platform: cluster.platform,
       zones: cluster.zones,
       version: cluster.version,
     },

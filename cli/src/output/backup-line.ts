@@ -1,9 +1,12 @@
 import type { ClusterInfo } from '@circlet/client/index.ts';
 import { formatDuration } from './duration.ts';
 
-/** Reports the age of the last backups. It is empty for a cluster without a backup location. */
-export function backupLine({ backups }: ClusterInfo, nowMs: number): string {
-  if (backups === undefined) return '';
+const NO_LOCATION =
+  'No backups are made, because the nodes have no backup location (docs/operations/backup.md).\n';
+
+/** Reports the age of the last backups, or that there is no place for them. `circlet dev` cannot have one. */
+export function backupLine({ backups, noBackupLocation, platform }: ClusterInfo, nowMs: number): string {
+  if (backups === undefined) return noBackupLocation && platform !== 'dev' ? NO_LOCATION : '';
   const { lastCompleteAt, lastDegradedAt, lastTornAt } = backups;
   const ago = (time: string): string => `${formatDuration(Math.max(0, nowMs - Date.parse(time)))} ago`;
   const degraded = lastDegradedAt === null ? '' : ` Last degraded backup: ${ago(lastDegradedAt)}.`;

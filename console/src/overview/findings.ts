@@ -1,5 +1,5 @@
 import { adviceOn } from '@circlet/shared/api/alarms.ts';
-import { causeOf, consequencesOf, formatPercent } from '@circlet/shared/api/availability.ts';
+import { busCauseOf, causeOf, consequencesOf, formatPercent } from '@circlet/shared/api/availability.ts';
 import type { ClusterSummary, NodeList } from '@circlet/shared/api/cluster.ts';
 import { MISSING_STORE_ADVICE, type WithStore } from '@circlet/shared/api/missing-stores.ts';
 import { SLOW_NODE_ADVICE, slownessOf } from '@circlet/shared/api/slow-nodes.ts';
@@ -18,13 +18,13 @@ export interface Finding {
 const OLD_HINT_MS = 3_600_000;
 
 /** Says whether the cluster is serving. It needs only the summary, which every token may read. */
-export function verdictOf(
-  { outage, unavailable, nodes: { up, down }, replicas, replicasChange, alarms = [] }: ClusterSummary,
-  nodes: readonly Node[] = [],
-): Finding {
+export function verdictOf(summary: ClusterSummary, nodes: readonly Node[] = []): Finding {
+  const { outage, unavailable, replicas, replicasChange, alarms = [] } = summary;
+  const { up, down } = summary.nodes;
+  const bus = busCauseOf(summary);
   if (outage !== undefined) {
     const isMisnamed = outage.reason === 'disk_full' && nodes.some(({ storeMissing }) => storeMissing);
-    const cause = isMisnamed ? causeOf(nodes).join('') : outage.detail;
+    const cause = bus ?? (isMisnamed ? causeOf(nodes).join('') : outage.detail);
     return {
       tone: 'bad',
       title: 'Not serving writes',
@@ -36,7 +36,7 @@ export function verdictOf(
     return {
       tone: 'bad',
       title: `${formatPercent(Math.max(write, quorumRead, atomic))} of keys lack a quorum`,
-      detail: [...causeOf(nodes), ...consequencesOf(unavailable)].join(' '),
+      detail: [...(bus === undefined ? causeOf(nodes) : [bus]), ...consequencesOf(unavailable)].join(' '),
     };
   }
   if (down === 0 && alarms.length > 0) {

@@ -14,10 +14,12 @@ export function clusterView(
   version: string,
   clusterState: () => ClusterState,
   bus: Pick<Transport, 'fault' | 'split' | 'serverZone'> = {},
+  platform?: ClusterView['platform'],
 ): ClusterView {
   return {
     clusterId,
     version,
+    platform,
     get replicas() {
       return clusterState().ring?.topology.replicas ?? REPLICAS_UNKNOWN;
     },

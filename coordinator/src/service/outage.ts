@@ -115,5 +115,5 @@ const BUS_REFUSED: Outage = {
 const NO_TOPOLOGY: Outage = {
   reason: 'no_topology',
   detail:
-    'No storage node has sent the coordinator a topology. The nodes are not running, are waiting for one of --initial-members, or use another --cluster or --secrets-file.',
+    'No storage node has sent the coordinator a topology. The nodes are not running, are waiting for one of --initial-members, or use another --cluster or --secrets-file. New nodes also wait while their backup location is unreadable or has data: they then log founding_refused.',
 };

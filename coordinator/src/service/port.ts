@@ -1,3 +1,4 @@
+import type { Platform } from '@circlet/shared/api/cluster.ts';
 import type { BusFault, BusSplit } from '@circlet/shared/host/ports.ts';
 import type { HeartbeatAck } from '@circlet/shared/protocol/coordinator-node/heartbeat.ts';
 import type { JobReport } from '@circlet/shared/protocol/operator-node/jobs.ts';
@@ -129,6 +130,7 @@ export interface ClusterView {
   readonly connected: boolean;
   readonly busFault: BusFault | undefined;
   readonly busSplit?: BusSplit | undefined;
+  readonly platform?: Platform;
   /** The zones of this coordinator and of its NATS server, if they are known. */
   readonly zone?: string | undefined;
   readonly busZone?: string | undefined;

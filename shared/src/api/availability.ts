@@ -31,3 +31,20 @@ export function causeOf(
   );
   return causes.length === 0 ? [] : [`Caused by ${causes.join(', ')}.`];
 }
+
+export const BUS_RECOVERING =
+  'NATS was unreachable within the last minute, and nodes that look down may still be reconnecting.';
+
+interface BusState {
+  readonly outage?: { readonly reason: string; readonly detail: string } | undefined;
+  readonly busSplit?: { readonly nodes: number } | undefined;
+  readonly busRecovering?: true | undefined;
+}
+
+/** Returns a sentence if NATS is why nodes look down. It goes before anything that is said of those nodes. */
+export function busCauseOf({ outage, busSplit, busRecovering }: BusState): string | undefined {
+  if (outage?.reason.startsWith('bus_') === true) return outage.detail;
+  if ((busSplit?.nodes ?? 0) > 0)
+    return 'NATS is split, and nodes that look down are running on its other side.';
+  return busRecovering && BUS_RECOVERING;
+}

@@ -13,6 +13,7 @@ export interface AdvisedNode {
 export interface AdvisedCluster {
   readonly replicas: number;
   readonly replicasChange?: { readonly to: number } | undefined;
+  readonly platform?: string | undefined;
   readonly unavailable?: { readonly read: number } | undefined;
 }
 
@@ -49,14 +50,18 @@ export function missingMajority(nodes: readonly AdvisedNode[]): string | undefin
 
 /** Returns the remedies for the members that no change can finish without. A command that it names is accepted. */
 export function adviceOnMembers(cluster: AdvisedCluster, nodes: readonly AdvisedNode[]): string[] {
-  const noMajority = missingMajority(nodes);
-  if (noMajority !== undefined) return [noMajority];
-  const readOnly = namesOf(nodes.filter((node) => node.readOnly === true && node.removed !== true));
   const dead = namesOf(nodes.filter(isDown));
   const advice =
-    dead.length > 0
-      ? [`If ${dead.join(', ')} will not come back, ${remedyForDead(dead, cluster, nodes)}.`]
+    dead.length > 0 && cluster.platform === 'kubernetes'
+      ? [
+          `"kubectl -n NAMESPACE describe pod ${dead.join(' ')}" says why a pod is down. One that crashes or waits needs no replacement.`,
+        ]
       : [];
+  const noMajority = missingMajority(nodes);
+  if (noMajority !== undefined) return [...advice, noMajority];
+  const readOnly = namesOf(nodes.filter((node) => node.readOnly === true && node.removed !== true));
+  if (dead.length > 0)
+    advice.push(`If ${dead.join(', ')} will not come back, ${remedyForDead(dead, cluster, nodes)}.`);
   if (readOnly.length > 0)
     advice.push(
       `No change can finish while ${readOnly.join(', ')} cannot write. Give such a node room, or put its files back (docs/operations/recovery.md).`,
@@ -71,6 +76,9 @@ function remedyForDead(
 ): string {
   if ((cluster.unavailable?.read ?? 0) > 0)
     return `start nodes of those names on restored backups or on empty disks, because no other node has some of the keys ("Several lost disks" in docs/operations/recovery.md)`;
+  // A StatefulSet decides the names and the number of the nodes.
+  if (cluster.platform === 'kubernetes')
+    return 'because a machine or a volume is lost, follow "Replace a machine or a volume" in docs/operations/kubernetes.md';
   // A removal lets a join finish, unless one of the new nodes is dead.
   const isJoinLost = nodes.some((node) => node.state === 'joining' && isDown(node));
   const heirs = nodes.filter(

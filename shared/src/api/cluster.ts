@@ -61,7 +61,11 @@ export const clusterSchema = z
           ),
       })
       .optional()
-      .describe('Absent if no node has a backup location.'),
+      .describe('Absent if no node has a backup location, or none has looked at it yet.'),
+    noBackupLocation: z
+      .literal(true)
+      .optional()
+      .describe('Present if no node has a backup location, as far as the nodes have reported.'),
     unavailable: unavailableSchema
       .optional()
       .describe(
@@ -101,6 +105,16 @@ export const clusterSchema = z
       .describe(
         "How many NATS servers are up but cut off from this coordinator's, and how many nodes answer only through those. Absent if the coordinator has found no such server.",
       ),
+    busRecovering: z
+      .literal(true)
+      .optional()
+      .describe(
+        'Present for a minute after this coordinator has reached NATS again, while it cannot reach every node. Absent without `admin` on `*`.',
+      ),
+    platform: z
+      .enum(['kubernetes', 'dev'])
+      .optional()
+      .describe('Present if this coordinator runs on Kubernetes, or in `circlet dev`.'),
     zones: z
       .object({ coordinator: z.string().nullable(), nats: z.string().nullable() })
       .optional()
@@ -278,6 +292,7 @@ export type Obstacle = z.infer<typeof obstacleSchema>;
 export type Unavailable = z.infer<typeof unavailableSchema>;
 export type Liveness = z.infer<typeof liveness>;
 export type ClusterSummary = z.infer<typeof clusterSchema>;
+export type Platform = ClusterSummary['platform'];
 export type NodeList = z.infer<typeof nodesSchema>;
 export type RingLayout = z.infer<typeof ringSchema>;
 export type KeyLocation = z.infer<typeof locationSchema>;

@@ -70,7 +70,7 @@ export function memberAdvice(cluster: ClusterView, ring: Ring): string[] {
   const { topology } = ring;
   const { unavailable } = availabilityOf(cluster, ring);
   const summary = { replicas: topology.replicas, replicasChange: replicasChangeOf(topology), unavailable };
-  return adviceOnMembers(summary, nodeStats(cluster, ring));
+  return adviceOnMembers({ ...summary, platform: cluster.platform }, nodeStats(cluster, ring));
 }
 
 /** Returns the hints that can hold up the next phase (rules 6, 10 and 38), as far as heartbeats show. */

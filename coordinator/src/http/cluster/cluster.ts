@@ -1,7 +1,6 @@
 import type { ClusterSummary, KeyLocation, NodeList, RingLayout } from '@circlet/shared/api/cluster.ts';
 import type { CredentialExpiry } from '@circlet/shared/io/certificate-expiry.ts';
 import { lastingAlarms } from '@circlet/shared/diagnostics/alarms.ts';
-import type { EventLog } from '@circlet/shared/diagnostics/event-log.ts';
 import { BUCKET_BYTES_MAX, KEY_BYTES_MAX } from '@circlet/shared/protocol/limits.ts';
 import { positionHex, positionOf, vnodeOf } from '@circlet/shared/ring/position.ts';
 import { replicasChangeOf, type Ring } from '@circlet/shared/ring/topology.ts';
@@ -14,7 +13,8 @@ import { backupAges } from './backup-ages.ts';
 import { expiring } from './expiring.ts';
 import { livenessOf, nodeStats } from './node-stats.ts';
 import { writeOutage } from '../../service/outage.ts';
-import type { ClusterView } from '../../service/port.ts';
+import { hasJustRegainedBus } from '../../service/events/conditions.ts';
+import type { ClusterView, DiagnosticsPort } from '../../service/port.ts';
 import { NOT_READY, Refused } from '../../service/problems.ts';
 import { NO_STORE, uncachedReply, type Reply } from '../reply.ts';
 import { availabilityOf } from '../../service/availability.ts';
@@ -34,12 +34,14 @@ export class ClusterHandler {
     this.valueBytesMax = valueBytesMax;
   }
 
-  summary(expiries: readonly CredentialExpiry[] = [], events?: EventLog): Reply {
+  summary(expiries: readonly CredentialExpiry[] = [], diagnostics?: DiagnosticsPort): Reply {
     const { view } = this;
     const ring = ringOf(view);
     const { cluster, epoch, replicas, members, reaped } = ring.topology;
     const up = members.filter(({ name }) => livenessOf(view, ring, name) === 'alive').length;
-    const alarms = events === undefined ? [] : lastingAlarms(events, Date.now());
+    const alarms = diagnostics === undefined ? [] : lastingAlarms(diagnostics.events, Date.now());
+    const reports = members.flatMap(({ name }) => view.node(name).lastReport ?? []);
+    const isAnyMissing = members.some(({ name }) => !ring.isRemoved(name) && !view.node(name).reachable);
     return uncachedReply(200, {
       clusterId: cluster,
       epoch,
@@ -58,11 +60,16 @@ export class ClusterHandler {
         members.flatMap(({ name }) => view.node(name).lastBackups ?? []),
         Date.now(),
       ),
+      noBackupLocation:
+        (reports.length > 0 && reports.every(({ backup }) => backup.status === 'off')) || undefined,
       unavailable: availabilityOf(view, ring).unavailable,
       outage: writeOutage(view),
       alarms: alarms.length === 0 ? undefined : alarms,
       expiring: expiring(expiries, Date.now()),
       busSplit: view.busSplit && { servers: view.busSplit.servers, nodes: view.busSplit.stranded.length },
+      busRecovering:
+        (isAnyMissing && diagnostics && hasJustRegainedBus(diagnostics, Date.now())) || undefined,
+      platform: view.platform,
       zones: members.some(({ zone }) => zone !== members[0]?.zone)
         ? { coordinator: view.zone ?? null, nats: view.busZone ?? null }
         : undefined,

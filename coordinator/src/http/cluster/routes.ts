@@ -13,7 +13,7 @@ export function clusterRoutes(parts: Parts): Resource {
   const cluster = new ClusterHandler(parts.port.cluster, parts.limits.valueBytes);
   const recent = new TrafficHandler(parts);
   const summary = endpoint('cluster', ({ principal }) =>
-    principal.isOperator ? cluster.summary(expiries?.(), diagnostics?.events) : cluster.summary(),
+    principal.isOperator ? cluster.summary(expiries?.(), diagnostics) : cluster.summary(),
   );
   const nodes = endpoint('nodes', (request) => cluster.nodes(request));
   const ring = endpoint('ring', (request) => cluster.ring(request));

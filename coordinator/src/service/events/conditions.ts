@@ -3,7 +3,7 @@ import type { ClusterEvent } from '@circlet/shared/protocol/operator-node/diagno
 import { isRemoved, replicasChangeOf, type Ring } from '@circlet/shared/ring/topology.ts';
 import { availabilityOf, isRefilling } from '../availability.ts';
 import { busOutage } from '../outage.ts';
-import type { ClusterView } from '../port.ts';
+import type { ClusterView, DiagnosticsPort } from '../port.ts';
 
 /** A present state, worded as the event that leads to it. It has a time only if the nodes report one. */
 export type ClusterCondition = Omit<ClusterEvent, 'atMs'> & {
@@ -38,6 +38,16 @@ export function conditionsOf(view: ClusterView, coordinator: string): ClusterCon
   if (ring === undefined || !hasBus || !view.isSettled || view.busFault === 'recovering') return [bus];
   const nodes = ring.topology.members.flatMap(({ name }) => ofNode(view, ring, name));
   return [bus, ...nodes, ofKeys(view, ring), ofMove(ring), ...ofBackups(view, ring)];
+}
+
+/** How long a node may take to find NATS again, for example because a DNS cache has the old address of a server. */
+const RECONNECT_MS = 60_000;
+
+/** Returns whether the coordinator's outage of NATS has ended so lately that the nodes' may still last. */
+export function hasJustRegainedBus({ name, events, cluster }: DiagnosticsPort, nowMs: number): boolean {
+  if (cluster.busFault === 'recovering') return true;
+  const last = events.last({ topic: 'bus', process: name }, nowMs);
+  return last?.kind === 'bus_up' && Math.abs(nowMs - last.atMs) < RECONNECT_MS;
 }
 
 function ofNode(view: ClusterView, ring: Ring, name: string): ClusterCondition[] {
