@@ -9,9 +9,6 @@ import { findNatsServer } from '../src/nats-server.ts';
 import { Supervisor } from '../src/supervisor.ts';
 import { startLocalCluster } from '../testing/local-cluster.ts';
 import { until } from '../testing/until.ts';
-import { allowLoggedErrors } from '../testing/logged-errors.ts';
-
-allowLoggedErrors('majority_lost');
 
 const BRIEF = { contentType: 'text/plain', ttlSeconds: 12 };
 

@@ -13,7 +13,7 @@ import { startLocalCluster } from '../testing/local-cluster.ts';
 import { until, untilSucceeds } from '../testing/until.ts';
 import { allowLoggedErrors } from '../testing/logged-errors.ts';
 
-allowLoggedErrors('founding_refused', 'majority_lost');
+allowLoggedErrors('founding_refused');
 
 const KEYS = 500;
 const withoutTtls = (text: string) => text.replaceAll(/"ttlSeconds":\d+/g, 'TTL');

@@ -9,7 +9,6 @@ import { expect, it, vi } from 'vitest';
 import { callCli } from '../../cli/testing/in-process.ts';
 import { untilRefilled } from '../src/drill.ts';
 import { secretsIn, startEmbedded } from '../src/embedded.ts';
-import { allowLoggedErrors } from '../testing/logged-errors.ts';
 import { unpack } from '../testing/released-data/archive.ts';
 import { type Fixture, FIXTURES, manifestsIn, NODES } from '../testing/released-data/fixtures.ts';
 import {
@@ -169,7 +168,6 @@ it.concurrent.for(cases(({ proveBackup }) => proveBackup !== undefined))(
     const { clusterKey } = secretsIn(dataDir);
     await restoreBackup(DEFAULT_ENGINE, { parts, dataDir: join(dataDir, 'storage-0'), clusterKey });
 
-    allowLoggedErrors('majority_lost');
     await using cluster = await serve(dataDir);
     await untilRefilled(cluster.url);
     await expectWhole(cluster.url, fixture, folder, 'backup');

@@ -2,7 +2,7 @@ import { expect, it } from 'vitest';
 import { allowLoggedErrors } from '@circlet/cluster/testing/logged-errors.ts';
 import { runCities } from './run.ts';
 
-allowLoggedErrors('disk_not_in_topology', 'majority_lost');
+allowLoggedErrors('disk_not_in_topology');
 
 it('5,000 records survive a killed pod, a frozen pod, stalls and restarts of NATS, a drill and a lost disk, byte for byte', async () => {
   const report = await runCities({

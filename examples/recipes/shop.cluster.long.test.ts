@@ -5,7 +5,6 @@ import { planLayout } from '@circlet/cluster/layout.ts';
 import { findNatsServer } from '@circlet/cluster/nats-server.ts';
 import { Supervisor } from '@circlet/cluster/supervisor.ts';
 import { startLocalCluster } from '@circlet/cluster/testing/local-cluster.ts';
-import { allowLoggedErrors } from '@circlet/cluster/testing/logged-errors.ts';
 import { until } from '@circlet/cluster/testing/until.ts';
 import { must } from '@circlet/shared/assert.ts';
 import { type Circlet, CircletError, connect } from 'circlet/client';
@@ -13,9 +12,6 @@ import { expect, it, onTestFinished } from 'vitest';
 import { runCli } from '../../cli/testing/cli.ts';
 import { assignLogin } from './logins.ts';
 import { type Items, placeOrder } from './orders.ts';
-
-// A restored cluster reports that it has lost the writes since its backup.
-allowLoggedErrors('majority_lost');
 
 /** The first item sells out. */
 const STOCK: Items = Object.fromEntries(

@@ -101,6 +101,13 @@ export function foundTopology(key: SipKey, config: FoundingConfig, roster: Roste
   };
 }
 
+/** Returns whether the cluster still has the members, disks, zones and N with which it was founded. */
+export function isAsFounded(key: SipKey, topology: Topology): boolean {
+  const { cluster, owners, replicas, members, generation } = topology;
+  const roster = members.map(({ disk }) => disk);
+  return generation === rosterDigest(key, { cluster, vnodes: owners.length, replicas, members }, roster);
+}
+
 /** Follows {@link RESTORED_DISK} in a disk id whose next six digits are an epoch. */
 const HAS_EPOCH = 'e90c00';
 /** Keeps revisions below 2^64. */

@@ -5,7 +5,13 @@ import { newSecrets, readSecrets } from '@circlet/shared/io/secrets.ts';
 import { RELEASE } from '@circlet/shared/testing/releases.ts';
 import { temporaryFolder } from '@circlet/shared/testing/temporary-folder.ts';
 import { beforeEach, expect, it, onTestFinished, vi } from 'vitest';
-import { MERGE_FOREIGN, ONLY_TO_REJOIN, originOf, RESTORED_REPLICAS } from '../core/backup/restored-store.ts';
+import {
+  MERGE_FOREIGN,
+  ONLY_TO_REJOIN,
+  originOf,
+  RESTORED_REPLICAS,
+  UNATTENDED,
+} from '../core/backup/restored-store.ts';
 import { SqliteStore } from '../sqlite/sqlite-store.ts';
 import { STORE_FILE } from '../sqlite/store-file.ts';
 import { clusterMarkOf, MANIFEST_FILE } from './manifest.ts';
@@ -96,6 +102,16 @@ it('the other parts of a complete cluster backup make up for the corrupt rows of
   expect(warned).toContain('lacks 1 row that was corrupt on a. Its other parts have every write');
   const { store } = await run('a', backups, '--if-any', '--initial-members', 'a,b');
   expect(store?.readMeta(ONLY_TO_REJOIN)).toBeUndefined();
+});
+
+it('a restore counts as unattended only if --if-any takes the backup of one node', async () => {
+  place(RELEASE.format6, `a-${NAME}`, { partOf });
+  place(RELEASE.format6, `b-${NAME}`, { partOf });
+  const isUnattended = async (...args: string[]) =>
+    (await run('a', ...args, '--initial-members', 'a,b')).store?.readMeta(UNATTENDED)?.[0] === 1;
+  expect(await isUnattended(backups, '--if-any')).toBe(true);
+  expect(await isUnattended(backups)).toBe(false);
+  expect(await isUnattended(join(backups, NAME), '--if-any')).toBe(false);
 });
 
 it('with --if-any, a node that has no backup or has left the cluster stays empty', async () => {

@@ -84,7 +84,7 @@ export async function restore(args: readonly string[]): Promise<void> {
   if (plan.kind === 'skip') return skip(plan.why);
   const isGiven = givenOptions(restoreOptions, flags, process.env).get('replicas') !== undefined;
   const replicas = (isGiven ? undefined : replicasOf(plan.parts)) ?? options.replicas;
-  if (plan.kind === 'node') await restoreNode(plan.parts[0], { ...options, replicas }, plan.isOnlyToRejoin);
+  if (plan.kind === 'node') await restoreNode(plan, { ...options, replicas }, ifAny);
   else await restoreShare(plan.parts, { ...options, replicas });
   for (const note of plan.notes) say(note);
   reportGaps(plan, ifAny);
@@ -102,12 +102,19 @@ function reportGaps(plan: Exclude<RestorePlan, { kind: 'skip' }>, ifAny: boolean
   process.stderr.write(`warning: ${gaps}. ${effect}\n`);
 }
 
-async function restoreNode(backup: NodeBackup, options: Options, isOnlyToRejoin: boolean): Promise<void> {
+async function restoreNode(
+  { parts: [backup], isOnlyToRejoin }: Extract<RestorePlan, { kind: 'node' }>,
+  options: Options,
+  isUnattended: boolean,
+): Promise<void> {
   const founders = foundersOf(options);
   const before = otherReplicasOf([backup], options);
   // With another N, keys have other owners. They would report them as not found until the rows arrived as hints.
   const wouldHideKeys = before !== undefined && options.replicas < founders.length;
-  const keys = await fill([backup], options, { isOnlyToRejoin: isOnlyToRejoin || wouldHideKeys });
+  const keys = await fill([backup], options, {
+    isOnlyToRejoin: isOnlyToRejoin || wouldHideKeys,
+    isUnattended,
+  });
   const { begun, node } = backup.manifest;
   const origin = node === options.name ? '' : ` on ${node}`;
   say(
@@ -162,7 +169,7 @@ const foundsOtherReplicas = (before: number, { replicas }: Options): string =>
 async function fill(
   parts: readonly NodeBackup[],
   { secretsFile, dataDir, engine, replicas, mergeForeign }: Options,
-  how: Pick<FillOptions, 'includes' | 'isOnlyToRejoin'>,
+  how: Pick<FillOptions, 'includes' | 'isOnlyToRejoin' | 'isUnattended'>,
 ): Promise<number> {
   const { clusterKey } = readSecrets(secretsFile);
   const { restoreBackup } = await import('./restore-backup.ts');

@@ -30,6 +30,7 @@ const OTHERS = [
   'folded',
   'disk_marks',
   'majority_loss',
+  'unattended',
   'room',
   'called',
 ];

@@ -1,8 +1,10 @@
 // An acknowledged operation on an atomic key can be lost once a majority of the key's owners have lost data
 // before repair. The cluster cannot prevent that, so it raises the alarm `majority_lost`.
 
+import { UNATTENDED } from '@circlet/storage/core/backup/restored-store.ts';
 import { IN_FLIGHT_MS_MAX } from '@circlet/storage/core/replica/replica.ts';
 import { expect, it, onTestFinished } from 'vitest';
+import { memoryDisk, restoredId, restoreOnto } from '../../world/disk.ts';
 import { SqliteDisk } from '../../world/disks/sqlite-disk.ts';
 import type { World } from '../../world/world.ts';
 import { Story } from '../story.ts';
@@ -98,6 +100,57 @@ it('a disk that is restored from a backup during the refill of another owner rai
   refill.stop();
   untilRepaired(world);
   expect(alarmsIn(world).blamed).toEqual([listOf(A, B)]);
+});
+
+/** Stops a cluster that has one value, and gives each node a new disk with its backup. */
+function restoredCluster(seed: number, isUnattended = false): Story {
+  const story = new Story({ seed, storage: 3 });
+  const { world } = story;
+  story.written(story.put('p', 'V', { w: 3 }));
+  const backups = world.storage.map((node) => [node, world.takeBackup(node)] as const);
+  for (const pod of [...world.coordinators, ...world.storage]) world.crash(pod);
+  for (const [i, [node, backup]] of backups.entries()) {
+    const disk = restoreOnto(memoryDisk(restoredId(`${i}`.repeat(32))), backup, world.clusterKey);
+    const store = disk.open();
+    store.begin();
+    if (isUnattended) store.writeMeta(UNATTENDED, Uint8Array.of(1));
+    store.commit();
+    world.replaceDisk(node, disk);
+  }
+  return story;
+}
+
+it('a requested restore of a whole cluster raises no alarm, but a later loss of two disks does', () => {
+  const story = restoredCluster(7);
+  const { world, A, B } = story;
+  world.startAll();
+  untilRepaired(world);
+  expect(story.holds(A)).toEqual(['V']);
+  expect(alarmsIn(world)).toEqual(NO_ALARMS);
+  const refill = world.tap({ to: A, kind: 'refillResponse' }, 'drop');
+  wipe(world, A);
+  world.until(() => refill.seen > 0, 60_000);
+  wipe(world, B);
+  world.until(() => alarmsIn(world).blamed.length > 0, 60_000);
+  expect(alarmsIn(world).blamed).toEqual([listOf(A, B)]);
+});
+
+it('a cluster that has restored itself unattended raises the alarm', () => {
+  const { world } = restoredCluster(8, true);
+  world.startAll();
+  untilRepaired(world);
+  expect(alarmsIn(world).raisedBy).toEqual(world.storage.toSorted());
+});
+
+it('a disk that is lost before a requested restore has ended raises the alarm', () => {
+  const { world, A } = restoredCluster(9);
+  world.tap({ kind: 'refillResponse' }, 'drop');
+  world.startAll();
+  world.run(10_000);
+  expect(alarmsIn(world)).toEqual(NO_ALARMS);
+  wipe(world, A);
+  world.until(() => alarmsIn(world).blamed.length > 0, 60_000);
+  expect(alarmsIn(world).blamed).toEqual([listOf(...world.storage)]);
 });
 
 it('two owners with truncated WALs raise the alarm, although no topology shows their losses', () => {

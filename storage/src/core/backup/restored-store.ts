@@ -32,6 +32,9 @@ export const BEFORE_ALL_ROUNDS = 0;
 /** The store may replace a member's disk, but not found a cluster. */
 export const ONLY_TO_REJOIN = 'only_to_rejoin';
 
+/** Nobody chose the backup, so nobody may know that a cluster which is founded on the store has gone back to it. */
+export const UNATTENDED = 'unattended';
+
 /** The operator wants the rows merged into a running cluster even if another generation wrote them. */
 export const MERGE_FOREIGN = 'merge_foreign';
 

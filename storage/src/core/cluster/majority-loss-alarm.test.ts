@@ -69,7 +69,7 @@ it('a moving slot is lost with its owner while filling, and only with both of it
 function alarmOfFive(hasLostCommits: boolean) {
   const cycle: Cycle = { now: { monoMs: 0, wallMs: 7 }, effects: [] };
   const replicas = { mayHaveLostCommits: hasLostCommits, isRefilling: hasLostCommits };
-  const alarm = new MajorityLossAlarm('a', new MemoryStore(diskOf('a')), replicas);
+  const alarm = new MajorityLossAlarm('a', new MemoryStore(diskOf('a')), DIGEST_KEY, replicas);
   alarm.adopt(cycle, new Ring(oneVnode(5), DIGEST_KEY), true);
   return { alarm, cycle, replicas };
 }

@@ -1,6 +1,9 @@
 import { Reader, Writer } from '@circlet/shared/codec/bytes.ts';
+import type { SipKey } from '@circlet/shared/hash/siphash.ts';
 import { type MajorityLoss, majorityLost } from '@circlet/shared/protocol/node-node/majority-loss.ts';
+import { isAsFounded } from '@circlet/shared/ring/founding.ts';
 import { lacksData, type Ring } from '@circlet/shared/ring/topology.ts';
+import { UNATTENDED } from '../backup/restored-store.ts';
 import { log, type Cycle, toPeer } from '../effects.ts';
 import type { Store } from '../store/store.ts';
 
@@ -19,10 +22,15 @@ const ANNOUNCED_MS = 5_000;
  * fetch, so every member sees those losses overlap. A truncated WAL is in no topology. Its node announces it,
  * and a node that is fetching remembers the announcement until it is done, because it may have fetched from the
  * sender before the sender recovered. A disk that was found to be an older copy counts as a truncated WAL.
+ *
+ * All members of a restored cluster begin as `refilling`. That raises no alarm, because the operator has chosen to go
+ * back, unless the restore was unattended or something else is lost meanwhile.
  */
 export class MajorityLossAlarm {
   private readonly name: string;
   private readonly store: Store;
+  private readonly clusterKey: SipKey;
+  private readonly wasUnattended: boolean;
   private readonly replicas: { readonly mayHaveLostCommits: boolean; readonly isRefilling: boolean };
   /** Undefined while this node is not a member. */
   private ring: Ring | undefined;
@@ -36,9 +44,11 @@ export class MajorityLossAlarm {
   private isSaved = true;
   private hadLostCommits = false;
 
-  constructor(name: string, store: Store, replicas: MajorityLossAlarm['replicas']) {
+  constructor(name: string, store: Store, clusterKey: SipKey, replicas: MajorityLossAlarm['replicas']) {
     this.name = name;
     this.store = store;
+    this.clusterKey = clusterKey;
+    this.wasUnattended = store.readDerived(UNATTENDED) !== undefined;
     this.replicas = replicas;
     const record = store.readDerived(RECORD);
     this.loss = record && majorityLost.read(new Reader(record));
@@ -87,13 +97,20 @@ export class MajorityLossAlarm {
     if (!replicas.isRefilling) this.truncatedPeers.clear();
     const truncated = [...this.truncatedPeers, ...(replicas.mayHaveLostCommits ? [this.name] : [])];
     const lost =
-      ring === undefined ? new Map<number, string[]>() : lostMajorities(ring, this.name, truncated);
+      ring === undefined || (truncated.length === 0 && this.hasLostNoDisk(ring))
+        ? new Map<number, string[]>()
+        : lostMajorities(ring, this.name, truncated);
     this.affected = new Set(lost.keys());
     if ([...lost.keys()].every((vnode) => before.has(vnode))) return;
     const nodes = [...new Set([...lost.values()].flat())].toSorted();
     this.loss = { atMs: Math.max(0, Math.floor(cycle.now.wallMs)), vnodes: lost.size, nodes };
     this.isSaved = false;
     cycle.effects.push(log('alarm', 'majority_lost', { vnodes: lost.size, nodes: nodes.join(',') }));
+  }
+
+  /** Whether any refill that is under way is that of a requested restore. */
+  private hasLostNoDisk({ topology }: Ring): boolean {
+    return !this.wasUnattended && isAsFounded(this.clusterKey, topology);
   }
 }
 

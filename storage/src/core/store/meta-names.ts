@@ -18,6 +18,7 @@ export const META_NAMES = [
   'topology',
   'transactions',
   'trees',
+  'unattended',
   'usage',
 ] as const;
 
