@@ -100,7 +100,7 @@ export const storageOptions = {
     min: 0,
     max: 10_000,
     fallback: 24,
-    help: 'Hours between automatic backups. With 0, only "circlet backup" starts one.',
+    help: 'Hours between automatic backups. With 0, only "circlet backup" starts one, except that on Kubernetes a location without a backup gets one at once.',
   }),
   backupKeep: integer({
     min: 1,

@@ -506,6 +506,48 @@ describe('cluster backups', () => {
     expect(await listed()).toEqual([[NAME, ...missing]]);
   });
 
+  /** Returns the schedule of a node that makes first backups, once it has looked at the location. */
+  async function firstSchedule(options = {}): Promise<string> {
+    const pod = podOf('a', { makesFirst: true, ...options });
+    await vi.waitUntil(() => pod.last, { timeout: 10_000, interval: 5 });
+    return pod.schedule;
+  }
+
+  it('without a schedule, a first backup is due until the location has a complete one', async () => {
+    expect(await firstSchedule({ makesFirst: false })).toBe('later');
+    expect(await firstSchedule()).toBe('first');
+    await makePart(podOf('a'), groupAt(17));
+    expect(await firstSchedule()).toBe('first');
+    await makePart(podOf('b'), groupAt(17));
+    expect(await firstSchedule()).toBe('later');
+  });
+
+  it('no first backup is due in a location that has, or may have, backups of another generation', async () => {
+    const repository = new Directory(join(base, 'backups'));
+    vi.spyOn(repository, 'list').mockRejectedValue(new Error('no answer'));
+    expect(await firstSchedule({ repository })).toBe('later');
+    await makePart(podOf('b'), undefined);
+    const [part] = (await catalog().list()).backups;
+    const file = join(base, 'backups', part?.folder ?? '', MANIFEST_FILE);
+    writeFileSync(file, JSON.stringify({ ...part?.manifest, founding: 'ff'.repeat(16) }));
+    expect(await firstSchedule()).toBe('later');
+    writeFileSync(file, '{');
+    expect(await firstSchedule()).toBe('later');
+  });
+
+  it('a first backup that stays incomplete is repeated once, after five minutes', async () => {
+    vi.useFakeTimers({ toFake: ['performance'] });
+    const pod = podOf('a', { makesFirst: true });
+    await vi.waitUntil(() => pod.last, { timeout: 10_000, interval: 5 });
+    await makePart(pod, groupAt(17));
+    expect(pod.schedule).toBe('later');
+    vi.advanceTimersByTime(5 * 60_000);
+    expect(pod.schedule).toBe('first');
+    await makePart(pod, groupAt(18));
+    vi.advanceTimersByTime(5 * 60_000);
+    expect(pod.schedule).toBe('later');
+  });
+
   it('a cluster backup that corrupt rows have spoiled names them, and is repeated once', async () => {
     vi.useFakeTimers({ toFake: ['Date'] });
     const memory = new MemoryStore();

@@ -25,6 +25,8 @@ export interface OwnBackups {
   /** Oldest first. */
   readonly ofCluster: readonly ClusterBackup[];
   readonly lastOfNode: ListedBackup | undefined;
+  /** Whether the location is known to hold no backup of another generation. */
+  readonly areAll: boolean;
 }
 
 /** The pause between listings starts short after a backup, whose other parts are about to finish, and doubles. */
@@ -61,7 +63,7 @@ export class Housekeeper {
     this.pauseMs = Math.min(2 * this.pauseMs, PAUSE_MS.max);
     void this.run()
       .catch((error: unknown) => {
-        this.own ??= { ofCluster: [], lastOfNode: undefined };
+        this.own ??= { ofCluster: [], lastOfNode: undefined, areAll: false };
         this.cleanedFor = undefined;
         this.warn('backup_cleanup_failed', [error]);
       })
@@ -75,9 +77,11 @@ export class Housekeeper {
   }
 
   async list(): Promise<OwnBackups> {
-    const backups = this.ofGeneration(await this.catalog.list());
+    const listing = await this.catalog.list();
+    const backups = this.ofGeneration(listing);
     const lastOfNode = backups.findLast(({ node }) => node === this.options.node);
-    return (this.own = { ofCluster: worthListing(backups), lastOfNode });
+    const areAll = backups.length === listing.backups.length && listing.unreadable.length === 0;
+    return (this.own = { ofCluster: worthListing(backups), lastOfNode, areAll });
   }
 
   private async run(): Promise<void> {

@@ -24,6 +24,8 @@ export interface PodBackupsOptions {
   readonly keep: number;
   /** The maximum age of the last backup. With 0, backups are only made on request. */
   readonly everyMs: number;
+  /** With an `everyMs` of 0, a location that has no backup gets one all the same. */
+  readonly makesFirst?: boolean;
   readonly store: Store;
   readonly nextSlice: BackupOptions['nextSlice'];
   readonly onStoreError?: BackupOptions['onStoreError'];
@@ -38,6 +40,8 @@ const RETRY_MS = 5 * 60_000;
 const INSPECT_AGAIN_MS = 5_000;
 /** The interval that is expected of an outside schedule, such as the CronJob's. */
 const DAILY_MS = 86_400_000;
+/** Nodes with separate directories never see a complete backup, so a process stops trying after this many of its own. */
+const FIRST_WRITTEN_MAX = 2;
 const REASON_MAX = 200;
 
 /**
@@ -54,6 +58,9 @@ export class PodBackups implements Backups {
   private housekeeper: Housekeeper | undefined;
   private earliestStampMs = 0;
   private wasRepeat = false;
+  private written = 0;
+  /** When the last attempt ended, on the monotonic clock. */
+  private endedMs = Number.NEGATIVE_INFINITY;
   /** Undefined until this process has begun a backup. */
   private leftOut: number | undefined;
   private readonly suspects: Suspect[] = [];
@@ -93,7 +100,8 @@ export class PodBackups implements Backups {
     const { status, lastCompleteMs, startedMs } = this.state;
     const { everyMs } = this.options;
     const { last } = this;
-    if (everyMs === 0 || last === undefined || status === 'running') return 'later';
+    if (last === undefined || status === 'running') return 'later';
+    if (everyMs === 0) return last.completeMs === 0 && this.mayMakeFirst ? 'first' : 'later';
     const nowMs = Date.now();
     // A time in the future was left by a clock that was ahead, and is ignored.
     const isOver = (sinceMs: number, ms: number) => nowMs - sinceMs >= ms || nowMs < sinceMs;
@@ -101,6 +109,15 @@ export class PodBackups implements Backups {
     if (isOver(lastCompleteMs, everyMs)) return status === 'failed' ? 'retry' : 'due';
     if (this.isLastToRepeat && isOver(lastCompleteMs, RETRY_MS)) return 'due';
     return this.isLastSpoiled || isOver(last.completeMs, everyMs / 2) ? 'soon' : 'later';
+  }
+
+  /**
+   * Other generations' backups may be those that this cluster was restored from. A drill must add none to them, and a
+   * later backup would keep `restore --if-any` from taking them again.
+   */
+  private get mayMakeFirst(): boolean {
+    if (this.options.makesFirst !== true || this.housekeeper?.own?.areAll !== true) return false;
+    return this.written < FIRST_WRITTEN_MAX && performance.now() - this.endedMs >= RETRY_MS;
   }
 
   /** A spoiled backup is repeated only once, because its cause may last, and reap rounds wait for every backup. */
@@ -231,6 +248,7 @@ export class PodBackups implements Backups {
         this.write(folder, begun, topology, group),
       );
       const { rows, hints, bytes, damaged, partOf } = manifest;
+      this.written++;
       this.update({ status: 'done', lastCompleteMs: begun.getTime() });
       const fields = {
         rows,
@@ -247,6 +265,7 @@ export class PodBackups implements Backups {
       this.hold.end();
       if (!signal.aborted) this.onFailure(error);
     }
+    this.endedMs = performance.now();
     housekeeper.onBackupEnded(this.current.status === 'done');
   }
 

@@ -332,6 +332,44 @@ describe('a cluster backup', () => {
     },
   );
 
+  it('a first backup waits until every member can take part, and begins as soon as the last one can', () => {
+    const story = new BackupStory({ seed: 8, storage: 3 });
+    const { world, A, B, C } = story;
+    story.written(story.put('p', 'V'));
+    for (const node of [A, B]) story.of(node).schedule = 'first';
+    world.run(10_000);
+    story.finish();
+    expect(story.owners.flatMap((node) => story.of(node).made)).toEqual([]);
+    expect(story.owners.filter((node) => story.of(node).hold.keepsRows)).toEqual([]);
+    story.of(C).schedule = 'first';
+    world.run(2_000);
+    story.finish();
+    expect(story.parts).toHaveLength(3);
+    expect(story.restored()()).toEqual(['V']);
+  });
+
+  it('a first backup that a partition has prevented is tried again', () => {
+    const story = new BackupStory({ seed: 9, storage: 3 });
+    const holds = story.world.tap({ kind: 'backupHold' }, 'drop');
+    for (const node of story.owners) story.of(node).schedule = 'first';
+    story.world.run(10_000);
+    holds.stop();
+    story.world.run(60_000);
+    story.finish();
+    expect(story.parts).toHaveLength(3);
+  });
+
+  it('a requested backup goes on without a member that is down, even if it meets the wait for a first backup', () => {
+    const story = new BackupStory({ seed: 10, storage: 3 });
+    const { world, A, B, C } = story;
+    world.crash(C);
+    for (const node of [A, B]) story.of(node).schedule = 'first';
+    expect(world.until(() => story.of(A).hold.isWaiting && story.of(B).hold.isWaiting, 2_000)).toBeDefined();
+    story.request([A, B], 6_000);
+    story.finish([A, B]);
+    expect(story.parts?.map(({ group }) => group?.absent)).toEqual([[C], [C]]);
+  });
+
   it('a complete cluster backup has the last acknowledged write of every key, beside moves, crashes and lost frames', () => {
     const outcomes = seeds(40).map(backUpUnderFaults);
     expect(outcomes.filter((isComplete) => isComplete).length).toBeGreaterThan(outcomes.length / 2);
