@@ -437,6 +437,7 @@ spec:
             path: /healthz/startup
             port: metrics
           periodSeconds: 2
+        terminationMessagePolicy: FallbackToLogsOnError
         volumeMounts:
         - mountPath: /secrets/cluster
           name: cluster
@@ -551,6 +552,7 @@ spec:
             drop:
             - ALL
           readOnlyRootFilesystem: true
+        terminationMessagePolicy: FallbackToLogsOnError
         volumeMounts:
         - mountPath: /tmp
           name: tmp
@@ -809,6 +811,7 @@ spec:
             port: metrics
           periodSeconds: 2
           terminationGracePeriodSeconds: 30
+        terminationMessagePolicy: FallbackToLogsOnError
         volumeMounts:
         - mountPath: /data
           name: data

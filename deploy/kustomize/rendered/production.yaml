@@ -2086,6 +2086,7 @@ spec:
             path: /healthz/startup
             port: metrics
           periodSeconds: 2
+        terminationMessagePolicy: FallbackToLogsOnError
         volumeMounts:
         - mountPath: /secrets/cluster
           name: cluster
@@ -2292,6 +2293,7 @@ spec:
             drop:
             - ALL
           readOnlyRootFilesystem: true
+        terminationMessagePolicy: FallbackToLogsOnError
         volumeMounts:
         - mountPath: /secrets/tls
           name: tls
@@ -2456,6 +2458,7 @@ spec:
             port: metrics
           periodSeconds: 2
           terminationGracePeriodSeconds: 30
+        terminationMessagePolicy: FallbackToLogsOnError
         volumeMounts:
         - mountPath: /data
           name: data

@@ -2088,6 +2088,7 @@ spec:
             drop:
             - ALL
           readOnlyRootFilesystem: true
+        terminationMessagePolicy: FallbackToLogsOnError
         volumeMounts:
         - mountPath: /backups
           name: backups
@@ -2218,6 +2219,7 @@ spec:
             path: /healthz/startup
             port: metrics
           periodSeconds: 2
+        terminationMessagePolicy: FallbackToLogsOnError
         volumeMounts:
         - mountPath: /secrets/cluster
           name: cluster
@@ -2339,6 +2341,7 @@ spec:
             drop:
             - ALL
           readOnlyRootFilesystem: true
+        terminationMessagePolicy: FallbackToLogsOnError
         volumeMounts:
         - mountPath: /tmp
           name: tmp
@@ -2606,6 +2609,7 @@ spec:
             port: metrics
           periodSeconds: 2
           terminationGracePeriodSeconds: 30
+        terminationMessagePolicy: FallbackToLogsOnError
         volumeMounts:
         - mountPath: /data
           name: data
@@ -2678,6 +2682,7 @@ spec:
             drop:
             - ALL
           readOnlyRootFilesystem: true
+        terminationMessagePolicy: FallbackToLogsOnError
         volumeMounts:
         - mountPath: /data
           name: data
@@ -2804,6 +2809,7 @@ spec:
                 drop:
                 - ALL
               readOnlyRootFilesystem: true
+            terminationMessagePolicy: FallbackToLogsOnError
             volumeMounts:
             - mountPath: /secrets/operator
               name: operator
