@@ -172,7 +172,7 @@ describe.each([...OVERLAYS, ...(hasKubectl ? ['generated'] : [])])('the %s overl
 
   it('lets "kubectl describe" show the last error of a container that has crashed', () => {
     const silent = containers.filter((each) => each.terminationMessagePolicy !== 'FallbackToLogsOnError');
-    expect(silent.map(({ name }) => name).filter((name) => name !== 'nats')).toEqual([]);
+    expect(silent.map(({ name }) => name)).toEqual([]);
   });
 
   it('gives each container resource requests, a memory limit and a pinned image', () => {
