@@ -8,6 +8,13 @@ import { Bits } from './bits.ts';
 export class ActorDots {
   private readonly actors = new Map<string, IssuedDots>();
 
+  private readonly early: ReadonlyMap<string, number>;
+
+  /** `early` has each actor's last early dot, which a response can cover before any disk has it (rule 57). */
+  constructor(early: ReadonlyMap<string, number> = new Map()) {
+    this.early = early;
+  }
+
   /** Records a dot. Returns the write that it already identified, or undefined if the dot is new. */
   learn(actor: string, counter: number, write: number): number | undefined {
     const issued = this.actors.getOrInsertComputed(actor, () => ({ writes: [], covers: [] }));
@@ -33,7 +40,9 @@ export class ActorDots {
       const actorRanges = ranges[i] ?? [];
       const issued = this.actors.get(actor);
       for (let at = 0; at < actorRanges.length; at += 2) {
-        unissued += collect(issued, actorRanges[at] ?? 0, actorRanges[at + 1] ?? 0, writes);
+        const last = actorRanges[at + 1] ?? 0;
+        const unseen = collect(issued, actorRanges[at] ?? 0, last, writes);
+        unissued += Math.min(unseen, Math.max(0, last - (this.early.get(actor) ?? 0)));
       }
     }
     return { writes, unissued };

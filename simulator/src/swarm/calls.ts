@@ -127,7 +127,7 @@ export class Calls {
     if (owners.some((owner) => queued.hadQueue(coordinator, owner, work, sentMs)))
       return 'a queue at an owner';
     // A coordinator that was frozen finds all the requests of that time at once, also those whose clients have given up.
-    if (faults.hasThawedSince(coordinator, story.world.nowMs - BACKLOG_MS))
+    if (faults.hasThawedSince(coordinator, Math.min(sentMs, story.world.nowMs - BACKLOG_MS)))
       return 'the backlog of a frozen coordinator';
     if (work === 'write' && !hasRoomForHints(plan.shape)) return 'little room for hints';
     return canFillWindow(plan) ? 'large values' : undefined;

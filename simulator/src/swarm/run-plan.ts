@@ -106,6 +106,8 @@ class Run {
   private readonly story: Story | undefined;
   private readonly clients: Clients | undefined;
   private readonly atomicClients: AtomicClients | undefined;
+  /** The counter of each actor's last early dot. */
+  private readonly earlyDots = new Map<string, number>();
   private readonly atomicKeys: readonly AtomicLedger[];
   private readonly transactions: TransactionRun | undefined;
   private readonly watchers: Watchers | undefined;
@@ -227,6 +229,7 @@ class Run {
         name,
         (invariant, what) => this.blame(invariant, what),
         () => watch.copies.topologies.lastReapEpoch,
+        this.earlyDots,
       );
       keyAt.set(locate(key).prefix, key);
       ledgers.set(latin1(key), ledger);
@@ -291,6 +294,10 @@ class Run {
       if ((!isBetweenNodes || watch.isAnyoneFilling) && frame.carries(TRANSFER_KINDS))
         transfers.onDelivery(frame, world.nowMs);
       if (!isBetweenNodes) queued.onDelivery(frame, world.nowMs);
+      if (frame.carries(['earlyDot']))
+        for (const message of frame.messages)
+          for (const { actor, counter } of message.kind === 'earlyDot' ? message.dots : [])
+            this.earlyDots.set(actor, Math.max(counter, this.earlyDots.get(actor) ?? 0));
       onDelivery(frame);
     };
   }
