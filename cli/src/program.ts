@@ -29,7 +29,8 @@ import { addWatch } from './commands/watch.ts';
 import { addToken } from './commands/token.ts';
 import { EXIT_CODES_HELP } from './output/exit-codes.ts';
 import { DashSafeProgram, unknownOption } from './support/dashed-data.ts';
-import { addGlobalOptions, applyOverlay } from './support/settings.ts';
+import { applyOverlay } from './support/overlay-option.ts';
+import { addGlobalOptions } from './support/settings.ts';
 import { sayError } from './output/terminal.ts';
 
 /** These commands are no clients. */

@@ -25,6 +25,13 @@ if (verb === 'get') {
   object.metadata.creationTimestamp = new Date().toISOString();
   objects = [...objects.filter((each) => !isSame(each, object)), object];
   writeFileSync(file, JSON.stringify(objects));
+} else if (verb === 'port-forward' && objects.some(({ metadata, port }) => metadata.name === what && port)) {
+  // The pod's `port` is that of a server of the test.
+  const { port } = objects.find(({ metadata }) => metadata.name === what);
+  process.stdout.write(
+    `Forwarding from 127.0.0.1:${port} -> 8080\nForwarding from 127.0.0.1:${port} -> 8180\n`,
+  );
+  setInterval(() => undefined, 60_000);
 } else if (verb !== 'config' && verb !== 'patch') {
   process.stderr.write(`error: ${verb} is forbidden\n`);
   process.exitCode = 1;

@@ -1,5 +1,5 @@
 import { type ChildProcess, spawn } from 'node:child_process';
-import type { Socket } from 'node:net';
+import { Socket } from 'node:net';
 import { EXIT } from '../../output/exit-codes.ts';
 import { Failure } from '../../output/failure.ts';
 
@@ -28,7 +28,7 @@ export class PortForward implements Disposable {
     };
     const timer = setTimeout(fail, OPEN_MS_MAX);
     child.on('error', fail).on('close', fail).unref();
-    for (const pipe of [child.stdout, child.stderr]) (pipe as Socket).unref();
+    for (const pipe of [child.stdout, child.stderr]) if (pipe instanceof Socket) pipe.unref();
     child.stderr.on('data', (chunk: Buffer) => (complaint = chunk.toString().trim()));
     child.stdout.on('data', (chunk: Buffer) => {
       // kubectl goes on to print a line for each connection.
