@@ -25,7 +25,7 @@ export interface OwnBackups {
   /** Oldest first. */
   readonly ofCluster: readonly ClusterBackup[];
   readonly lastOfNode: ListedBackup | undefined;
-  /** Whether the location is known to hold no backup of another generation. */
+  /** The location has no other backups, apart from empty ones. */
   readonly areAll: boolean;
 }
 
@@ -80,7 +80,8 @@ export class Housekeeper {
     const listing = await this.catalog.list();
     const backups = this.ofGeneration(listing);
     const lastOfNode = backups.findLast(({ node }) => node === this.options.node);
-    const areAll = backups.length === listing.backups.length && listing.unreadable.length === 0;
+    const isOwnOrEmpty = (each: ListedBackup): boolean => backups.includes(each) || each.manifest.rows === 0;
+    const areAll = listing.backups.every(isOwnOrEmpty) && listing.unreadable.length === 0;
     return (this.own = { ofCluster: worthListing(backups), lastOfNode, areAll });
   }
 

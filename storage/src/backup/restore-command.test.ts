@@ -258,6 +258,16 @@ it('an unattended restore finds in the node’s own location that a backup from 
   expect(await run('a', ...args, '--despite-backup', later)).toMatchObject({ keys: 5 });
 });
 
+it("another incarnation's empty first backup neither stops a named restore nor makes the newest a guess", async () => {
+  const args = ['--if-any', '--initial-members', 'a'];
+  place(RELEASE.format6, 'a-2026-12-16T060000Z', { founding: '02', rows: 0 });
+  place(RELEASE.format6, `a-${NAME}`, { partOf: { ...partOf, nodes: ['a'] } });
+  const { store, keys } = await run('a', backups, ...args);
+  expect([keys, store?.readMeta(ONLY_TO_REJOIN)]).toEqual([5, undefined]);
+  place(RELEASE.format6, 'a-2026-12-25T060000Z', { founding: '03', rows: 0 });
+  expect(await run('a', join(backups, NAME), ...args)).toMatchObject({ keys: 5 });
+});
+
 /** Places the parts of a, b and c, with N=3. Only a has served a transaction. */
 function placeCuts(cuts: readonly (string | undefined)[], ofFirst: object = { hasTransactions: true }): void {
   const nodes = ['a', 'b', 'c'];

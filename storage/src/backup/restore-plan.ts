@@ -91,7 +91,10 @@ export async function planRestore(request: RestoreRequest): Promise<RestorePlan>
   return { kind: 'cluster', parts, isOneBackup: only !== undefined, notes };
 }
 
-/** For an unattended restore of a cluster backup, returns the later backups with this node's cluster name and key. */
+/**
+ * For an unattended restore of a cluster backup, returns the later backups with this node's cluster name and key. An empty
+ * one, such as a new cluster's first, has nothing to lose, and would not keep the nodes from founding an empty cluster.
+ */
 async function laterBackups(request: RestoreRequest): Promise<readonly ListedBackup[]> {
   const { paths, ifAny, ownLocation, open, clusterMark, despiteBackup } = request;
   const named = parseClusterBackupPath(paths[0]);
@@ -99,7 +102,10 @@ async function laterBackups(request: RestoreRequest): Promise<readonly ListedBac
   const { backups } = await new Catalog(ownLocation ?? (await open(named.location))).list(named.stamp);
   return backups.filter(
     ({ stamp, manifest }) =>
-      stamp > named.stamp && stamp > despiteBackup && manifest.clusterMark === clusterMark,
+      stamp > named.stamp &&
+      stamp > despiteBackup &&
+      manifest.clusterMark === clusterMark &&
+      manifest.rows > 0,
   );
 }
 
@@ -155,7 +161,8 @@ async function planNewest(catalog: Catalog, request: RestoreRequest): Promise<Re
     return skip(`the cluster backup ${last.name} is newer than every backup of ${name}`);
 
   const notes: string[] = [];
-  if (ofGeneration.length < ofCluster.length)
+  // A cluster that was installed twice has left an empty first backup.
+  if (ofCluster.some(({ generation, manifest: { rows } }) => generation !== newest.generation && rows > 0))
     notes.push(
       'the location has backups of several incarnations, so the node keeps these keys only if the running cluster made this backup, and creates none. To create a cluster, empty the data directory, and name a backup that "circlet backup --from LOCATION" lists, or first delete the backups of the other incarnations',
     );
