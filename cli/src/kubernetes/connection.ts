@@ -1,3 +1,4 @@
+import { Failure } from '../output/failure.ts';
 import type { OverlayConnection } from '../support/settings.ts';
 import { type ApiObject, kubectlGet } from './cluster/kubectl.ts';
 import { signIn, Tunnel } from './cluster/tunnel.ts';
@@ -24,7 +25,14 @@ export async function connectTo(directory: string): Promise<OverlayConnection> {
   return {
     ...(await new Tunnel(overlay).open()),
     signIn: () => (token ??= signIn(readSecrets(directory))),
-    rollout: () => rolloutIn(kubectlGet(overlay.namespace, 'statefulsets,deployments') as Workload[]),
+    rollout: () => {
+      try {
+        return rolloutIn(kubectlGet(overlay.namespace, 'statefulsets,deployments') as Workload[]);
+      } catch (error) {
+        if (!(error instanceof Failure)) throw error;
+        return { unfinished: [error.message.replace(/\.$/, '')], members: undefined };
+      }
+    },
   };
 }
 
@@ -40,7 +48,8 @@ function rolloutIn(workloads: readonly Workload[]): ReturnType<OverlayConnection
     const isDone =
       status.observedGeneration === metadata.generation &&
       status.currentRevision === status.updateRevision &&
-      status.updatedReplicas === status.replicas;
+      // A pod that is stuck on a dead machine does not count as updated.
+      (name === 'nats' || status.updatedReplicas === status.replicas);
     return isDone ? [] : `${name} is rolling out`;
   });
   return { unfinished, members: named('storage')?.spec?.replicas };

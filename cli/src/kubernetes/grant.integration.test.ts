@@ -71,7 +71,7 @@ test.each([['grant', 'shop', '--bucket', 'carts'], ['replace', 'storage-1'], ['c
   },
 );
 
-test('a grant that cannot reach a coordinator is stored all the same, and says so', async () => {
+test('a change that cannot be confirmed is stored all the same, and fails only a revoke', async () => {
   const cluster = await newCluster();
   const labels = { 'app.kubernetes.io/name': 'circlet', 'app.kubernetes.io/component': 'coordinator' };
   const status = { conditions: [{ type: 'Ready', status: 'True' }] };
@@ -84,4 +84,6 @@ test('a grant that cannot reach a coordinator is stored all the same, and says s
     stderr: expect.stringMatching(/is stored, but may take 90 s.*forbidden/),
   });
   expect(cluster.secrets['access.json']).toContain('shop');
+  expect(await run(cluster, 'revoke shop')).toMatchObject({ code: 1 });
+  expect(cluster.secrets['access.json']).not.toContain('shop');
 });

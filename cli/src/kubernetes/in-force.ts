@@ -25,7 +25,7 @@ export async function awaitAccess(store: SecretStore): Promise<boolean> {
   const endsMs = performance.now() + RELOADED_WITHIN_MS;
   let why: string | undefined;
   try {
-    for (const pod of podsOf(store.namespace, 'coordinator')) refresh(store.namespace, pod);
+    for (const pod of await podsOf(store.namespace, 'coordinator')) refresh(store.namespace, pod);
     for (let round = 0; (why = await firstLag(store)) !== undefined && performance.now() < endsMs; round++) {
       if (round === 3) say(`Waiting: ${why}.`);
       await delay(POLL_MS);
@@ -54,7 +54,7 @@ function refresh(namespace: string, { metadata: { name } }: ApiObject): void {
 }
 
 async function firstLag(store: SecretStore): Promise<string | undefined> {
-  const pods = podsOf(store.namespace, 'coordinator').filter(isReady);
+  const pods = (await podsOf(store.namespace, 'coordinator')).filter(isReady);
   const lags = await Promise.all(pods.map(({ metadata }) => lagOf(store, metadata.name)));
   return lags.find((lag) => lag !== undefined);
 }

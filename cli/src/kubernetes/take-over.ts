@@ -31,6 +31,7 @@ import {
   tokenFile,
   tokensIn,
 } from './tokens.ts';
+import { UPSTREAM } from './upstream.ts';
 
 /**
  * An overlay of 0.7.0 lists its namespace, its backup claim, and perhaps its secrets, so that deleting it would delete them.
@@ -40,7 +41,8 @@ export async function takeOver(directory: string): Promise<void> {
   const overlay = Kustomization.read(directory);
   const secrets = overlay.generatedBy('secretGenerator').filter((name) => name in LAYOUT);
   const hasNamespace = overlay.listed('resources', NAMESPACE_FILE) !== undefined;
-  if (secrets.length === 0 && !hasNamespace) return;
+  const hasClaim = existsSync(join(directory, UPSTREAM, 'kustomize', 'components', 'backup', 'volume.yaml'));
+  if (secrets.length === 0 && !hasNamespace && !hasClaim) return;
   const folder = new SecretsFolder(directory);
   const hasId = existsSync(join(directory, CLUSTER_ID));
   const cluster = hasId ? readSecrets(directory) : ownCluster(folder);
@@ -59,9 +61,9 @@ export async function takeOver(directory: string): Promise<void> {
   await writeOutputFile(join(directory, CLUSTER_ID), `${cluster.id}\n`, 0o666);
 
   const { namespace } = overlay;
-  release(namespace, 'namespace', namespace);
+  releaseClaim(overlay, join(directory, NAMESPACE_FILE));
+  if (hasNamespace) release(namespace, 'namespace', namespace);
   for (const name of secrets) if (name in cluster.held) release(namespace, 'secret', name);
-  if (overlay.hasComponent('backup')) releaseClaim(directory, namespace);
 
   const rest = overlay
     .withoutGenerated('secretGenerator', Object.keys(cluster.held))
@@ -128,22 +130,27 @@ function refuseUnapplied(folder: SecretsFolder, cluster: ClusterSecrets, secrets
 function release(namespace: string, kind: string, name: string): void {
   kubectlPatch(namespace, kind, name, {
     metadata: {
-      annotations: { ...KEEP_ANNOTATIONS, 'kubectl.kubernetes.io/last-applied-configuration': null },
+      annotations: {
+        ...KEEP_ANNOTATIONS,
+        'argocd.argoproj.io/compare-options': 'IgnoreExtraneous',
+        'kubectl.kubernetes.io/last-applied-configuration': null,
+      },
       labels: { 'applyset.kubernetes.io/part-of': null },
     },
   });
 }
 
 /** The claim joins the namespace in its file, so that a lost one can be created again. */
-function releaseClaim(directory: string, namespace: string): void {
+function releaseClaim(overlay: Kustomization, file: string): void {
+  const { namespace } = overlay;
   const [claim] = kubectlGet(namespace, 'persistentvolumeclaims', BACKUP_CLAIM);
   if (claim !== undefined) release(namespace, 'persistentvolumeclaim', BACKUP_CLAIM);
+  else if (!overlay.hasComponent('backup')) return;
   const { storageClassName, resources } = (claim?.spec ?? {}) as {
     storageClassName?: string;
     resources?: { requests: { storage: string } };
   };
-  const file = join(directory, NAMESPACE_FILE);
-  if (!readText(file).includes(BACKUP_CLAIM))
+  if (!existsSync(file) || !readText(file).includes(BACKUP_CLAIM))
     appendFileSync(file, `\n${backupClaim(namespace, storageClassName, resources?.requests.storage)}`);
 }
 

@@ -297,3 +297,21 @@ it('an expired token gets a 401 that says when it expired, and its successor wor
   expect(authenticator.authenticate('Bearer n')).toMatchObject({ name: 'reader' });
   expect(authenticator.expiries).toEqual([{ kind: 'token', name: 'reader', atMs: nowMs }]);
 });
+
+it('/v1/access tells only an operator which access file is in force', async () => {
+  const operator = { name: 'ops', sha256: sha256('a'), grants: [{ buckets: ['*'], may: ['admin'] }] };
+  const text = JSON.stringify({ tokens: [operator, ACCESS.tokens[0]] });
+  const path = join(temporaryFolder(), 'access.json');
+  writeFileSync(path, text);
+  const authenticator = new Authenticator({ monotonicMs: () => 0, wallClockMs: () => 0 });
+  watchAccess(
+    path,
+    () => undefined,
+    (each, hashOfFile) => authenticator.adopt(each, hashOfFile),
+  ).close();
+  const { app } = testApp({ authenticator });
+  const accessOf = async (token: string) =>
+    await (await app.request('/v1/access', { headers: { authorization: `Bearer ${token}` } })).json();
+  expect(await accessOf('a')).toHaveProperty('fileSha256', sha256(text));
+  expect(await accessOf('r')).not.toHaveProperty('fileSha256');
+});

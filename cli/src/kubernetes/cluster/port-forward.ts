@@ -2,6 +2,7 @@ import { type ChildProcess, spawn } from 'node:child_process';
 import { Socket } from 'node:net';
 import { EXIT } from '../../output/exit-codes.ts';
 import { Failure } from '../../output/failure.ts';
+import { inContext } from './kubectl.ts';
 
 /** A coordinator's ports for the API and for the admin listener. */
 export const PORTS = [8080, 8180];
@@ -19,7 +20,7 @@ export class PortForward implements Disposable {
 
   constructor(namespace: string, pod: string) {
     const args = ['-n', namespace, 'port-forward', pod, ...PORTS.map((port) => `:${port}`)];
-    const child = spawn('kubectl', args, { stdio: ['ignore', 'pipe', 'pipe'] });
+    const child = spawn('kubectl', inContext(args), { stdio: ['ignore', 'pipe', 'pipe'] });
     const { promise, resolve, reject } = Promise.withResolvers<number[]>();
     let [output, complaint] = ['', 'no response'];
     const fail = (): void => {

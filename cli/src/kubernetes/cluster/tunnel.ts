@@ -13,23 +13,23 @@ import { PortForward, PORTS } from './port-forward.ts';
 const CHOICE_MS = 3_000;
 const STOP_MS_MAX = 60_000;
 
+/** Returns the pods to choose from. */
+type Candidates = () => readonly string[] | Promise<readonly string[]>;
+
 /**
  * Two local ports that lead to a coordinator's API and admin listener. A `kubectl port-forward` ends with its pod, so the
  * tunnel chooses again for new connections, and a command outlasts a rollout. It keeps no process alive.
  */
 export class Tunnel {
   private readonly overlay: Kustomization;
-  private readonly candidates: () => readonly string[];
+  private readonly candidates: Candidates;
+  private choosing: Promise<PortForward> | undefined;
   private forward: PortForward | undefined;
   private chosenMs = 0;
   private attempts = 0;
   private said = '';
 
-  /** `candidates` returns the pods to choose from. */
-  constructor(
-    overlay: Kustomization,
-    candidates = (): readonly string[] => bestCoordinators(overlay.namespace),
-  ) {
+  constructor(overlay: Kustomization, candidates: Candidates = () => bestCoordinators(overlay.namespace)) {
     this.overlay = overlay;
     this.candidates = candidates;
   }
@@ -55,7 +55,8 @@ export class Tunnel {
     // The command's own client reports a connection that fails.
     client.unref().on('error', () => client.destroy());
     try {
-      const port = (await this.choose().ports)[at] ?? 0;
+      this.choosing ??= this.choose().finally(() => (this.choosing = undefined));
+      const port = (await (await this.choosing).ports)[at] ?? 0;
       if (client.destroyed) return;
       const pod = connect({ host: '127.0.0.1', port, noDelay: true }).unref();
       pod.on('error', () => client.destroy());
@@ -69,12 +70,12 @@ export class Tunnel {
     }
   }
 
-  private choose(): PortForward {
+  private async choose(): Promise<PortForward> {
     const open = this.forward?.isClosed === false ? this.forward : undefined;
     if (open !== undefined && performance.now() < this.chosenMs + CHOICE_MS) return open;
-    const pods = this.candidates();
+    const pods = await this.candidates();
     this.chosenMs = performance.now();
-    if (open !== undefined && pods.includes(open.pod)) return open;
+    if (open?.isClosed === false && pods.includes(open.pod)) return open;
     const pod = pods[this.attempts++ % pods.length];
     const { namespace } = this.overlay;
     if (pod === undefined)
@@ -87,8 +88,10 @@ export class Tunnel {
 }
 
 /** A coordinator that is not Ready can still say why. */
-function bestCoordinators(namespace: string): string[] {
-  const running = podsOf(namespace, 'coordinator').filter(({ status }) => status?.phase === 'Running');
+async function bestCoordinators(namespace: string): Promise<string[]> {
+  const running = (await podsOf(namespace, 'coordinator')).filter(
+    ({ status }) => status?.phase === 'Running',
+  );
   const staying = running.filter(({ metadata }) => metadata.deletionTimestamp === undefined);
   const best = [staying.filter(isReady), staying, running].find((pods) => pods.length > 0) ?? [];
   return best.map(({ metadata }) => metadata.name);
