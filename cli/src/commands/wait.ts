@@ -12,10 +12,16 @@ import { plural, printable } from '../output/human.ts';
 import { backlogOf } from '../output/job-lines.ts';
 import { say, sayWarning, writeData, writeJson } from '../output/terminal.ts';
 import { statusOf } from '../support/client-results.ts';
-import { clientFrom, type GlobalOptions, parseEvery } from '../support/settings.ts';
+import {
+  clientFrom,
+  type GlobalOptions,
+  type OverlayConnection,
+  parseEvery,
+  type Rollout,
+} from '../support/settings.ts';
 
 interface Options extends GlobalOptions {
-  readonly members?: number;
+  readonly members?: number | undefined;
   /** False with `--no-intents`. */
   readonly intents: boolean;
   readonly for: number;
@@ -61,7 +67,9 @@ async function wait(options: Options): Promise<void> {
   const endsMs = performance.now() + options.for;
   if (!options.intents) await pause(REPORT_AGE_MS_MAX);
   for (let reported = ''; ;) {
-    const state = await stateOf(client, options);
+    const state = await (options.connection === undefined
+      ? stateOf(client, options)
+      : stateOnKubernetes(client, options.connection, options));
     if (state.kind === 'healthy') {
       const { epoch, members, warnings } = state;
       for (const warning of warnings) sayWarning(warning);
@@ -77,13 +85,32 @@ async function wait(options: Options): Promise<void> {
   }
 }
 
+async function stateOnKubernetes(
+  client: RawClient,
+  connection: OverlayConnection,
+  options: Options,
+): Promise<State> {
+  let rollout: Rollout | undefined;
+  const waiting = (why: string, exit: ExitCode): State => ({
+    kind: 'waiting',
+    why: rollout?.trouble === undefined ? why : `${why}; ${rollout.trouble}`,
+    exit,
+  });
+  try {
+    rollout = connection.rollout();
+    // A cluster also looks healthy between two pods of a rollout.
+    if (rollout.unfinished.length > 0) return waiting(rollout.unfinished.join('; '), EXIT.degraded);
+    await connection.reach();
+  } catch (error) {
+    if (!(error instanceof Failure)) throw error;
+    return waiting(error.message.replace(/\.$/, ''), EXIT.unavailable);
+  }
+  const state = await stateOf(client, { ...options, members: options.members ?? rollout.members });
+  return state.kind === 'waiting' ? waiting(state.why, state.exit) : state;
+}
+
 /** Throws on an error that waiting cannot mend, such as a wrong token. */
-async function stateOf(client: RawClient, options: Options): Promise<State> {
-  // A cluster also looks healthy between two pods of a rollout.
-  const rollout = options.connection?.rollout();
-  if (rollout !== undefined && rollout.unfinished.length > 0)
-    return { kind: 'waiting', why: rollout.unfinished.join('; '), exit: EXIT.degraded };
-  const { members = rollout?.members, intents } = options;
+async function stateOf(client: RawClient, { members, intents }: Options): Promise<State> {
   const limit: RequestOptions = { deadlineMs: REQUEST_MS_MAX };
   try {
     // The move is read last, so that one that begins meanwhile shows in it.

@@ -1,8 +1,6 @@
-import { Failure } from '../output/failure.ts';
-import type { OverlayConnection } from '../support/settings.ts';
-import { type ApiObject, kubectlGet } from './cluster/kubectl.ts';
+import type { OverlayConnection, Rollout } from '../support/settings.ts';
+import { type ApiObject, isOf, kubectlGet } from './cluster/kubectl.ts';
 import { signIn, Tunnel } from './cluster/tunnel.ts';
-import { Kustomization } from './kustomization.ts';
 import { readSecrets } from './open-secrets.ts';
 
 interface Workload extends Omit<ApiObject, 'status'> {
@@ -18,28 +16,52 @@ interface Workload extends Omit<ApiObject, 'status'> {
 
 const WORKLOADS = ['nats', 'storage', 'coordinator'];
 
-/** `--overlay`: connects a command to the overlay's cluster. A command that makes no client runs no kubectl. */
+interface Pod extends Omit<ApiObject, 'status'> {
+  readonly status?: ApiObject['status'] & {
+    readonly containerStatuses?: readonly ContainerStatus[];
+    readonly initContainerStatuses?: readonly ContainerStatus[];
+  };
+}
+
+interface ContainerStatus {
+  readonly state?: { readonly waiting?: { readonly reason?: string } };
+  readonly ready?: boolean;
+  readonly restartCount?: number;
+}
+
+/** `--overlay`: connects a command to the overlay's cluster. */
 export async function connectTo(directory: string): Promise<OverlayConnection> {
-  const overlay = Kustomization.read(directory);
-  let token: string | undefined;
+  const store = readSecrets(directory);
+  const tunnel = new Tunnel(store.kustomization);
   return {
-    ...(await new Tunnel(overlay).open()),
-    signIn: () => (token ??= signIn(readSecrets(directory))),
+    ...(await tunnel.open()),
+    token: signIn(store),
+    reach: () => tunnel.reach(),
     rollout: () => {
-      try {
-        return rolloutIn(kubectlGet(overlay.namespace, 'statefulsets,deployments') as Workload[]);
-      } catch (error) {
-        if (!(error instanceof Failure)) throw error;
-        return { unfinished: [error.message.replace(/\.$/, '')], members: undefined };
-      }
+      const objects = kubectlGet(store.namespace, 'statefulsets,deployments,pods');
+      const pods = objects.filter(
+        (each) => each.kind === 'Pod' && WORKLOADS.some((name) => isOf(each, name)),
+      );
+      return { ...rolloutIn(objects as Workload[]), trouble: pods.flatMap(troubleOf)[0] };
     },
   };
 }
 
+function troubleOf({ metadata: { name, namespace }, status = {} }: Pod): string[] {
+  const containers = [...(status.initContainerStatuses ?? []), ...(status.containerStatuses ?? [])];
+  const hasFailed = ({ state, ready, restartCount = 0 }: ContainerStatus): boolean =>
+    (ready === false && restartCount > 0) || /Err|BackOff/.test(state?.waiting?.reason ?? '');
+  const cannotRun =
+    containers.some(hasFailed) || status.conditions?.some(({ reason }) => reason === 'Unschedulable');
+  return cannotRun === true
+    ? [`${name} does not start, and "kubectl -n ${namespace} describe pod ${name}" says why`]
+    : [];
+}
+
 /** A pod that is merely down, such as a NATS server on a dead machine, is no rollout. */
-function rolloutIn(workloads: readonly Workload[]): ReturnType<OverlayConnection['rollout']> {
+function rolloutIn(workloads: readonly Workload[]): Omit<Rollout, 'trouble'> {
   const named = (name: string): Workload | undefined =>
-    workloads.find(({ metadata }) => metadata.name === name);
+    workloads.find(({ kind, metadata }) => kind !== 'Pod' && metadata.name === name);
   const unfinished = WORKLOADS.flatMap((name) => {
     const workload = named(name);
     if (workload === undefined) return `${name} is not applied`;

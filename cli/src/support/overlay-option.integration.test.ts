@@ -46,6 +46,8 @@ test('a command with an overlay reaches a coordinator that stays, with the CA an
   });
   await addCoordinator('leaving', { deletionTimestamp: '2026-12-17T06:00:00Z' });
   await addCoordinator('staying');
+  // Longer than a client waits for its connection.
+  expect((await run(get, { ...env, FAKE_FORWARD_MS: '3500' })).said).toContain('staying');
   expect((await run(get, env)).said).toBe(`staying Bearer ${token}`);
   expect((await run(get, { ...env, CIRCLET_TOKEN: 'mine' })).said).toBe('staying Bearer mine');
   const elsewhere = { CIRCLET_URL: 'http://127.0.0.1:1' };
@@ -70,7 +72,7 @@ test("a command sends nothing to a cluster that is not the overlay's, and one th
   expect(await run(['token', 'shop', '--bucket', 'b'], env)).toMatchObject({ code: 0 });
 });
 
-test('wait names the rollout that it waits for', async () => {
+test('wait names the rollout that it waits for, and a pod that keeps crashing', async () => {
   const { cluster, run } = await setUp();
   const workload = (name: string, status: object) => ({
     kind: 'StatefulSet',
@@ -81,9 +83,20 @@ test('wait names the rollout that it waits for', async () => {
     ...cluster.objects,
     workload('nats', { currentRevision: 'a', updateRevision: 'b' }),
     workload('storage', {}),
+    {
+      kind: 'Pod',
+      metadata: {
+        name: 'nats-2',
+        namespace: 'circlet',
+        labels: { 'app.kubernetes.io/name': 'circlet', 'app.kubernetes.io/component': 'nats' },
+      },
+      status: { containerStatuses: [{ ready: false, restartCount: 2 }] },
+    },
   ];
   expect(await run(['wait', '--for', '50ms', '--overlay', cluster.directory])).toMatchObject({
     code: 6,
-    said: expect.stringContaining('nats is rolling out; coordinator is not applied'),
+    said: expect.stringContaining(
+      'nats is rolling out; coordinator is not applied; nats-2 does not start, and "kubectl -n circlet describe',
+    ),
   });
 });

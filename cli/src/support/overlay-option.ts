@@ -1,10 +1,17 @@
+import { existsSync } from 'node:fs';
+import { join } from 'node:path';
 import type { Command } from 'commander';
 import { usageFailure } from '../output/failure.ts';
+
+/** `token`, `reconcile check` and `backup verify` need no cluster, and neither does a command that reads a backup. */
+const OFFLINE = ['token', 'check', 'verify'];
 
 /** Points a command at the cluster of `--overlay`. An argument takes precedence over a variable. */
 export async function applyOverlay(program: Command, running: Command): Promise<void> {
   const { overlay } = program.opts<{ overlay?: string }>();
-  if (overlay === undefined) return;
+  const { from, fromBackup } = running.opts<{ from?: string; fromBackup?: string }>();
+  const isOffline = OFFLINE.includes(running.name()) || (from ?? fromBackup) !== undefined;
+  if (overlay === undefined || isOffline) return;
   const sources = ['url', 'admin'].map((name) => running.getOptionValueSourceWithGlobals(name));
   const own = program.getOptionValueSource('overlay');
   if (own === 'env' && sources.includes('cli')) return;
@@ -14,7 +21,13 @@ export async function applyOverlay(program: Command, running: Command): Promise<
         ? 'CIRCLET_OVERLAY and CIRCLET_URL or CIRCLET_ADMIN are set. Unset one, or give --overlay or --url.'
         : 'give either --overlay, or --url and --admin.',
     );
+  if (!existsSync(join(overlay, 'kustomization.yaml')))
+    throw usageFailure(
+      `${overlay}, which ${own === 'env' ? 'CIRCLET_OVERLAY' : '--overlay'} names, is no overlay.`,
+    );
   const connection = await (await import('../kubernetes/connection.ts')).connectTo(overlay);
+  // `wait` also waits for the first coordinator.
+  if (running.name() !== 'wait') await connection.reach();
   // The program's values take precedence over those of its commands.
   for (const [name, value] of Object.entries({ connection, url: [connection.url], admin: connection.admin }))
     program.setOptionValueWithSource(name, value, 'implied');

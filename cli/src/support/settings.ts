@@ -13,10 +13,20 @@ export type Format = 'table' | 'json';
 export interface OverlayConnection {
   readonly url: string;
   readonly admin: string;
-  /** Makes this process trust the cluster's CA, and returns the admin token. */
-  signIn(): string;
-  /** Returns what Kubernetes has yet to roll out, and the number of storage pods that it aims at. */
-  rollout(): { readonly unfinished: readonly string[]; readonly members: number | undefined };
+  /** The admin's. */
+  readonly token: string;
+  /** Returns once the URLs lead to a coordinator, or throws a Failure. */
+  reach(): Promise<unknown>;
+  rollout(): Rollout;
+}
+
+export interface Rollout {
+  /** What Kubernetes has yet to roll out. */
+  readonly unfinished: readonly string[];
+  /** The number of storage pods that it aims at. */
+  readonly members: number | undefined;
+  /** Names a pod that does not start. */
+  readonly trouble: string | undefined;
 }
 
 export interface GlobalOptions {

@@ -17,10 +17,9 @@ export function credentialsFrom({
   connection,
 }: {
   readonly tokenFile?: string;
-  readonly connection?: { signIn(): string };
+  readonly connection?: { readonly token: string };
 }): Credentials {
-  const ofOverlay = connection?.signIn();
-  if (path === undefined) return { token: process.env['CIRCLET_TOKEN']?.trim() || ofOverlay };
+  if (path === undefined) return { token: process.env['CIRCLET_TOKEN']?.trim() || connection?.token };
   checkStdinUse(path, 'token');
   const known = pipes.get(path);
   if (known !== undefined) return known.credentials;

@@ -34,7 +34,7 @@ export class Tunnel {
     this.candidates = candidates;
   }
 
-  /** Runs kubectl only once a client connects. */
+  /** Listens, and returns the URLs. */
   async open(): Promise<{ readonly url: string; readonly admin: string }> {
     const [url = '', admin = ''] = await Promise.all(
       PORTS.map(async (_, at) => {
@@ -46,6 +46,16 @@ export class Tunnel {
     return { url, admin };
   }
 
+  /** Returns once a port-forward is open. kubectl can take longer for that than a client waits for its connection. */
+  async reach(): Promise<PortForward> {
+    const open = this.forward?.isClosed === false ? this.forward : undefined;
+    if (open !== undefined && performance.now() < this.chosenMs + CHOICE_MS) return open;
+    this.choosing ??= this.choose().finally(() => (this.choosing = undefined));
+    if (open === undefined) return await this.choosing;
+    this.choosing.catch((error: unknown) => this.warn(error));
+    return open;
+  }
+
   /** Ends all connections. The next one goes to another coordinator. */
   abandon(): void {
     this.forward?.[Symbol.dispose]();
@@ -55,35 +65,42 @@ export class Tunnel {
     // The command's own client reports a connection that fails.
     client.unref().on('error', () => client.destroy());
     try {
-      this.choosing ??= this.choose().finally(() => (this.choosing = undefined));
-      const port = (await (await this.choosing).ports)[at] ?? 0;
+      const port = (await (await this.reach()).ports)[at] ?? 0;
       if (client.destroyed) return;
       const pod = connect({ host: '127.0.0.1', port, noDelay: true }).unref();
       pod.on('error', () => client.destroy());
       client.on('close', () => pod.destroy());
       client.pipe(pod).pipe(client);
     } catch (error) {
-      if (!(error instanceof Failure)) throw error;
-      if (error.message !== this.said) sayWarning(error.message);
-      this.said = error.message;
+      this.warn(error);
       client.destroy();
     }
   }
 
+  private warn(error: unknown): void {
+    if (!(error instanceof Failure)) throw error;
+    if (error.message !== this.said) sayWarning(error.message);
+    this.said = error.message;
+  }
+
   private async choose(): Promise<PortForward> {
-    const open = this.forward?.isClosed === false ? this.forward : undefined;
-    if (open !== undefined && performance.now() < this.chosenMs + CHOICE_MS) return open;
+    const open = this.forward;
     const pods = await this.candidates();
     this.chosenMs = performance.now();
     if (open?.isClosed === false && pods.includes(open.pod)) return open;
     const pod = pods[this.attempts++ % pods.length];
     const { namespace } = this.overlay;
     if (pod === undefined)
-      throw new Failure(`no coordinator runs. See "kubectl -n ${namespace} get pods".`, EXIT.unavailable);
+      throw new Failure(
+        `no coordinator runs. Apply the overlay, or see "kubectl -n ${namespace} get pods".`,
+        EXIT.unavailable,
+      );
+    const forward = new PortForward(namespace, pod);
+    await forward.ports;
     // The earlier port-forward may still carry requests, and would not notice that its pod has gone.
     setTimeout(() => open?.[Symbol.dispose](), STOP_MS_MAX).unref();
-    this.forward = new PortForward(namespace, pod);
-    return this.forward;
+    this.forward = forward;
+    return forward;
   }
 }
 

@@ -179,6 +179,7 @@ class Replacement {
   private async read(): Promise<Omit<Look, 'steps'> | string> {
     const workload = readWorkload(this.store.namespace);
     try {
+      await this.tunnel.reach();
       const { client, admin } = await this.clients;
       const [{ replicas }, members] = await Promise.all([client.cluster(), client.nodes()]);
       // A coordinator that has lost NATS takes every member for down.
