@@ -49,13 +49,15 @@ export async function connectTo(directory: string): Promise<OverlayConnection> {
 
 function troubleOf({ metadata: { name, namespace }, status = {} }: Pod): string[] {
   const containers = [...(status.initContainerStatuses ?? []), ...(status.containerStatuses ?? [])];
-  const hasFailed = ({ state, ready, restartCount = 0 }: ContainerStatus): boolean =>
-    (ready === false && restartCount > 0) || /Err|BackOff/.test(state?.waiting?.reason ?? '');
   const cannotRun =
     containers.some(hasFailed) || status.conditions?.some(({ reason }) => reason === 'Unschedulable');
   return cannotRun === true
     ? [`${name} does not start, and "kubectl -n ${namespace} describe pod ${name}" says why`]
     : [];
+}
+
+function hasFailed({ state, ready, restartCount = 0 }: ContainerStatus): boolean {
+  return (ready === false && restartCount > 0) || /Err|BackOff/.test(state?.waiting?.reason ?? '');
 }
 
 /** A pod that is merely down, such as a NATS server on a dead machine, is no rollout. */
