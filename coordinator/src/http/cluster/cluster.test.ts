@@ -60,6 +60,7 @@ describe('GET /v1/cluster', () => {
       replicas: 3,
       limits: { valueBytes: 1_000, keyBytes: 1_024, bucketBytes: 128 },
       nodes: { up: 3, down: 1, joining: 0, leaving: 1 },
+      noBackupLocation: true,
       reaping: { lastAt: null, waitsFor: 'nothing' },
       zones: { coordinator: null, nats: null },
       version: '1.2.3',
