@@ -175,12 +175,12 @@ export class Finale {
     const exchangesMs = 2 * story.world.storage.length * everyMs + 20_000;
     const roundsMs = exchangesMs + bytesMs;
     // After a reap round, owners drop the old ids of a busy row from each write, until the writes in flight have ended.
-    // One that has restarted since keeps them, so the rows can differ in those ids for that long.
+    // One that has restarted since, or whose row is suspect, keeps them, so the rows can differ in those ids for that long.
     const haveSameWrites = () => keys.every(({ key }) => this.hasSameWrites(key));
-    const isConverged =
+    const becomeEqual = () =>
       this.poll(areEqual, roundsMs) ||
       (reapEveryMs !== undefined && haveSameWrites() && this.poll(areEqual, IN_FLIGHT_MS_MAX));
-    if (!isConverged)
+    if (!becomeEqual())
       blame('I3', `owners still differ ${roundsMs} ms after all faults, despite anti-entropy`);
     const equalMs = story.world.nowMs;
     // A single replica has no peer to be repaired from.
@@ -190,8 +190,7 @@ export class Finale {
     const repairMs =
       bytesMs + SCRUB_MS + (keys.length / scrubRowsPerSecond) * 1000 + 3 * IN_FLIGHT_MS_MAX + FULL_MS;
     if (!this.poll(isRepaired, repairMs)) blame('I14', 'the scrub did not repair a corrupt row');
-    if (!this.poll(areEqual, roundsMs))
-      blame('I3', 'owners differ after the repair of a corrupt row, despite anti-entropy');
+    if (!becomeEqual()) blame('I3', 'owners differ after the repair of a corrupt row, despite anti-entropy');
     if (reapEveryMs !== undefined) this.checkReaped(reapEveryMs);
     // Rows are pruned one by one after a round, and a Merkle tree that was not saved is rebuilt from them.
     const isReady = () => areEqual() && this.roots().every((roots) => !roots.includes(undefined));
