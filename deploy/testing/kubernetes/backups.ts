@@ -18,7 +18,7 @@ import {
   SHARED_CLASS,
   TAG,
 } from './settings.ts';
-import { commands, kubectl, manual, sh } from './shell.ts';
+import { commands, kubectl, manual, sh, deleteNamespace } from './shell.ts';
 
 /** The name of the backup in the manual's examples. */
 export const EXAMPLE = '2026-12-17T060000Z';
@@ -100,12 +100,14 @@ export function namesIn(listing: string, status = 'complete'): string[] {
 
 export const newestBackup = async () => must(namesIn(await circlet('backup')).at(-1), 'a backup is listed');
 
-export const endDrill = () =>
-  sh(`kubectl delete namespace --ignore-not-found --timeout=4m ${DRILL_NAMESPACE}; rm -rf drill`);
+export async function endDrill(): Promise<void> {
+  await deleteNamespace(DRILL_NAMESPACE);
+  await sh('rm -rf drill');
+}
 
 /** Runs the manual's drill, which writes the overlay `drill`. */
 export async function startDrill(backup: string): Promise<void> {
-  onTestFinished(async () => void (await endDrill()));
+  onTestFinished(endDrill);
   const options = `--namespace ${DRILL_NAMESPACE} --registry ${REGISTRY} --tag ${TAG} --trial ${INIT_OPTIONS}`;
   await manual(
     'init drill',

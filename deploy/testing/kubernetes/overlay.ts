@@ -13,7 +13,7 @@ import {
   TAG,
   WORK,
 } from './settings.ts';
-import { commands, kubectl, manual, sh } from './shell.ts';
+import { commands, deleteNamespace, kubectl, manual, sh } from './shell.ts';
 
 /** How an overlay differs from what `circlet kubernetes init` wrote. */
 export interface Changes {
@@ -41,7 +41,7 @@ const INIT = 'circlet kubernetes init my-cluster';
 /** Deletes the cluster, and returns the manual's commands that start a new one. `init` also creates the secrets. */
 export async function startOver(): Promise<{ readonly init: string; readonly apply: string }> {
   recordFailure();
-  await sh(`kubectl delete namespace --ignore-not-found --timeout=3m ${NAMESPACE} ${CLIENT_NAMESPACE}`);
+  await Promise.all([NAMESPACE, CLIENT_NAMESPACE].map(deleteNamespace));
   for (const path of [OVERLAY, ORIGINAL, FAILED]) rmSync(path, { recursive: true, force: true });
   const options = `--registry ${REGISTRY} --tag ${TAG} --namespace ${NAMESPACE} ${INIT_OPTIONS}`;
   const [init, create, ...rest] = commands(INIT, { [INIT]: `${INIT} ${options}` }).split('\n');

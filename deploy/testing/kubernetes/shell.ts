@@ -3,6 +3,7 @@ import { once } from 'node:events';
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { text } from 'node:stream/consumers';
+import { vi } from 'vitest';
 import { NAMESPACE, ROOT, WORK } from './settings.ts';
 
 const PRELUDE = `set -eo pipefail
@@ -52,3 +53,19 @@ export function commands(
 
 /** Runs a block of the manual; see {@link commands}. */
 export const manual = (...block: Parameters<typeof commands>) => sh(commands(...block));
+
+/**
+ * Deletes a namespace, if it exists. Kubernetes looks at it again after half of its pods' grace period, which is hours
+ * for storage, or at its resync every five minutes. The manual's annotation makes it look at once.
+ */
+export async function deleteNamespace(namespace: string): Promise<void> {
+  await sh(`kubectl delete namespace --ignore-not-found --wait=false ${namespace}`);
+  await vi.waitUntil(async () => (await sh(`kubectl -n ${namespace} get pods -o name`)) === '', {
+    timeout: 90_000,
+    interval: 1_000,
+  });
+  const annotate = commands('emptied', { 'namespace circlet': `namespace ${namespace}` }).trim();
+  // The annotation fails if the namespace has gone by itself.
+  await sh(`${annotate} || ! kubectl get namespace ${namespace}
+    kubectl wait --for=delete --timeout=90s namespace/${namespace}`);
+}

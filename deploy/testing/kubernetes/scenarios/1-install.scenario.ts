@@ -3,7 +3,7 @@ import { expectNoFailureDuring } from '../load.ts';
 import { apply, circlet, connected, expectHealthy, startOver } from '../overlay.ts';
 import { logged, pods } from '../pods.ts';
 import { NAMESPACE } from '../settings.ts';
-import { commands, manual, sh } from '../shell.ts';
+import { commands, deleteNamespace, manual, sh } from '../shell.ts';
 
 it('a faulty first apply is repaired, and deleting the namespace then ends all pods', async () => {
   await sh((await startOver()).init);
@@ -20,7 +20,7 @@ it('a faulty first apply is repaired, and deleting the namespace then ends all p
   await manual('delete pod -l', { 'delete pod': 'delete pod --timeout=25s' });
   await expectHealthy(6);
 
-  await sh(`kubectl delete namespace --timeout=90s ${NAMESPACE}`);
+  await deleteNamespace(NAMESPACE);
 });
 
 it('the first start takes three commands, and spreads the replicas evenly over the zones', async () => {

@@ -16,7 +16,7 @@ import { expectNoFailureDuring } from '../load.ts';
 import { apply, circlet, connected, deploy, edit, expectHealthy } from '../overlay.ts';
 import { keepDown, logged, pod } from '../pods.ts';
 import { DRILL_NAMESPACE, IS_OWN_CLUSTER, NAMESPACE } from '../settings.ts';
-import { commands, kubectl, manual, sh } from '../shell.ts';
+import { commands, deleteNamespace, kubectl, manual, sh } from '../shell.ts';
 
 const block = (part: string, changes = {}) => commands(part, changes, 'backup');
 const restoring = (time: string): string[] => parse(block('RESTORE_BACKUP', { [EXAMPLE]: time })).literals;
@@ -92,7 +92,7 @@ it('two nights with a node down keep the complete backups, and a degraded one re
   const time = must(namesIn(listing, 'degraded').at(-1), 'a degraded backup is listed');
   expect(namesIn(await whileDown('circlet backup'), 'degraded')).toContain(time);
 
-  await sh(`kubectl delete namespace --timeout=4m ${NAMESPACE}`);
+  await deleteNamespace(NAMESPACE);
   await release();
   edit({ ...production, literals: restoring(time) });
   await sh(commands('kubernetes init my-cluster').split('\n')[1]!);
