@@ -28,6 +28,7 @@ if (verb === 'get') {
 } else if (verb === 'port-forward' && objects.some(({ metadata, port }) => metadata.name === what && port)) {
   // The pod's `port` is that of a server of the test.
   const { port } = objects.find(({ metadata }) => metadata.name === what);
+  // A fault that a test can ask for: a kubectl that is slow to open its ports.
   await new Promise((resolve) => setTimeout(resolve, Number(process.env.FAKE_FORWARD_MS ?? 0)));
   process.stdout.write(
     `Forwarding from 127.0.0.1:${port} -> 8080\nForwarding from 127.0.0.1:${port} -> 8180\n`,

@@ -7,6 +7,7 @@ import type { Command } from 'commander';
 import { EXIT } from '../output/exit-codes.ts';
 import { Failure, fileFailure, usageFailure } from '../output/failure.ts';
 import { plural } from '../output/human.ts';
+import { needsNoCluster } from '../support/overlay-option.ts';
 import type { GlobalOptions } from '../support/settings.ts';
 import { forStdout, sayWarning, writeData, writeJson } from '../output/terminal.ts';
 
@@ -23,6 +24,7 @@ export function addReconcile(program: Command): void {
         'associative and idempotent. If it is not, show a counter-example and exit with 1.',
     )
     .argument('<file>', 'NAME.ts, .mts, .js or .mjs');
+  needsNoCluster(check);
   check.action(async (file: string) => {
     const { o } = check.optsWithGlobals<GlobalOptions>();
     await checkOne(file, o === 'json');

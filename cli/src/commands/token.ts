@@ -1,6 +1,7 @@
 import type { Command } from 'commander';
 import { printableJson } from '../output/human.ts';
 import { newToken } from '../support/new-token.ts';
+import { needsNoCluster } from '../support/overlay-option.ts';
 import type { GlobalOptions } from '../support/settings.ts';
 import { addTokenOptions, type TokenOptions } from '../support/token-options.ts';
 import { say, writeData, writeJson } from '../output/terminal.ts';
@@ -18,6 +19,7 @@ export function addToken(program: Command): void {
     )
     .argument('<name>', 'name of the client, which appears in the log');
   addTokenOptions(command);
+  needsNoCluster(command);
   command.action(async (name: string) => {
     const { bucket, may, expires, o } = command.optsWithGlobals<GlobalOptions & TokenOptions>();
     const { token, entry } = newToken(name, bucket, may, expires);

@@ -72,6 +72,36 @@ test("a command sends nothing to a cluster that is not the overlay's, and one th
   expect(await run(['token', 'shop', '--bucket', 'b'], env)).toMatchObject({ code: 0 });
 });
 
+const BACKUP = join(import.meta.dirname, '../../../storage/testing/backups/3fdbc69');
+const RECONCILER = join(import.meta.dirname, '../../../examples/reconcilers/max-number.ts');
+
+// An operator reads backups when the cluster is gone, and usually has CIRCLET_OVERLAY set.
+test.for([
+  ['backup verify', ['backup', 'verify', BACKUP]],
+  ['export --from-backup', ['export', '--all', '--from-backup', BACKUP]],
+  ['reconcile check', ['reconcile', 'check', RECONCILER]],
+] as const)("%s works while the overlay's cluster is gone", async ([, args]) => {
+  const { cluster, run } = await setUp();
+  cluster.objects = [];
+  expect(await run([...args], { CIRCLET_OVERLAY: cluster.directory })).toMatchObject({ code: 0 });
+});
+
+test("backup --from reads its location while the overlay's cluster is gone", async () => {
+  const { cluster, run } = await setUp();
+  cluster.objects = [];
+  const empty = join(cluster.directory, 'backups');
+  const { said } = await run(['backup', '--from', empty], { CIRCLET_OVERLAY: cluster.directory });
+  expect(said).toContain(`${empty} holds no backups`);
+});
+
+test('a command names the variable that points to no overlay', async () => {
+  const { cluster, run } = await setUp();
+  expect(await run(['status'], { CIRCLET_OVERLAY: join(cluster.directory, 'secrets') })).toMatchObject({
+    code: 2,
+    said: expect.stringContaining('which CIRCLET_OVERLAY names, is no overlay'),
+  });
+});
+
 test('wait names the rollout that it waits for, and a pod that keeps crashing', async () => {
   const { cluster, run } = await setUp();
   const workload = (name: string, status: object) => ({

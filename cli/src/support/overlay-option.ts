@@ -3,15 +3,17 @@ import { join } from 'node:path';
 import type { Command } from 'commander';
 import { usageFailure } from '../output/failure.ts';
 
-/** `token`, `reconcile check` and `backup verify` need no cluster, and neither does a command that reads a backup. */
-const OFFLINE = ['token', 'check', 'verify'];
+const offline = new WeakMap<Command, () => boolean>();
+
+/** Makes a command ignore the overlay, so that it works while the cluster is gone. `when` runs after parsing. */
+export function needsNoCluster(command: Command, when: () => boolean = () => true): void {
+  offline.set(command, when);
+}
 
 /** Points a command at the cluster of `--overlay`. An argument takes precedence over a variable. */
 export async function applyOverlay(program: Command, running: Command): Promise<void> {
   const { overlay } = program.opts<{ overlay?: string }>();
-  const { from, fromBackup } = running.opts<{ from?: string; fromBackup?: string }>();
-  const isOffline = OFFLINE.includes(running.name()) || (from ?? fromBackup) !== undefined;
-  if (overlay === undefined || isOffline) return;
+  if (overlay === undefined || offline.get(running)?.() === true) return;
   const sources = ['url', 'admin'].map((name) => running.getOptionValueSourceWithGlobals(name));
   const own = program.getOptionValueSource('overlay');
   if (own === 'env' && sources.includes('cli')) return;
