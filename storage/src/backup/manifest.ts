@@ -1,6 +1,6 @@
-import { text } from 'node:stream/consumers';
 import { NODE_NAME } from '@circlet/shared/causality/dot.ts';
 import type { Identity } from '@circlet/shared/host/outbox.ts';
+import { streamText, TooLarge } from '@circlet/shared/io/bounded-text.ts';
 import { REPLICAS_MAX } from '@circlet/shared/protocol/limits.ts';
 import type { BackupGroup } from '../core/backup/backups.ts';
 import type { CutState } from '../core/backup/snapshot.ts';
@@ -63,6 +63,8 @@ export class BackupUnusable extends Error {
 
 export class NoManifest extends BackupUnusable {}
 
+/** With 255 nodes of the longest names, a manifest has under 40 KiB. */
+const MANIFEST_BYTES_MAX = 2 ** 20;
 const STRING_FIELDS = ['cluster', 'clusterMark', 'node', 'disk', 'begun', 'done'];
 const COUNT_FIELDS = ['epoch', 'rows', 'hints', 'damaged', 'bytes'];
 
@@ -72,8 +74,10 @@ export async function readManifest(repository: Repository, folder: string): Prom
   const path = repository.locationOf(file);
   let parsed: Record<string, unknown>;
   try {
-    parsed = { ...(JSON.parse(await text(repository.read(file))) as object) };
+    parsed = { ...(JSON.parse(await streamText(repository.read(file), MANIFEST_BYTES_MAX)) as object) };
   } catch (error) {
+    if (error instanceof TooLarge)
+      throw new BackupUnusable(`${path} is damaged (${error.message}): use another backup`);
     if (!(error instanceof NoSuchFile || error instanceof SyntaxError)) throw error;
     const location = repository.locationOf(folder);
     const Unusable = error instanceof NoSuchFile ? NoManifest : BackupUnusable;

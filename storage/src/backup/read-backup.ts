@@ -82,12 +82,23 @@ export async function readBackups(
   }
 }
 
+/** Every release ends a piece with the row that takes it past 256 KiB, and no row has more than 2 GiB. */
+const PIECE_MIB_MAX = 2048 + 1;
+/**
+ * A put fills a row to 8 MiB, and only merges take it further (rule 19). A longer piece than this is more likely a
+ * damaged length, so it gets memory only after its checksum has matched.
+ */
+const LIKELY_PIECE_BYTES = 32 * 2 ** 20;
+
 async function* piecesIn({ repository, folder, manifest }: NodeBackup): AsyncGenerator<Uint8Array> {
+  const read = (): AsyncIterable<Uint8Array> =>
+    repository.read(folder === '' ? ROWS_FILE : `${folder}/${ROWS_FILE}`);
+  let trustedBytes = LIKELY_PIECE_BYTES;
   let at = 0;
   let pending: Uint8Array[] = [];
   let pendingBytes = 0;
   let needed = HEADER_BYTES;
-  for await (const chunk of repository.read(folder === '' ? ROWS_FILE : `${folder}/${ROWS_FILE}`)) {
+  for await (const chunk of read()) {
     pending.push(chunk);
     pendingBytes += chunk.length;
     if (pendingBytes < needed) continue;
@@ -95,6 +106,14 @@ async function* piecesIn({ repository, folder, manifest }: NodeBackup): AsyncGen
     for (;;) {
       needed = HEADER_BYTES + (bytes.length < HEADER_BYTES ? 0 : bytes.readUInt32LE(0));
       if (bytes.length > 0 && at + needed > manifest.bytes) throw new DecodeError(`at byte ${at}`);
+      if (needed > PIECE_MIB_MAX * 2 ** 20)
+        throw new DecodeError(`the piece at byte ${at} is longer than ${PIECE_MIB_MAX} MiB`);
+      if (needed > trustedBytes) {
+        const checksum = await checksumOf(read(), at + HEADER_BYTES, at + needed);
+        if (checksum !== bytes.readUInt32LE(4)) throw new DecodeError(`at byte ${at}`);
+        // Each such check reads the file from its start, and doubling keeps them few.
+        trustedBytes = 2 * needed;
+      }
       if (bytes.length < needed) break;
       const piece = bytes.subarray(HEADER_BYTES, needed);
       if (crc32(piece) !== bytes.readUInt32LE(4)) throw new DecodeError(`at byte ${at}`);
@@ -105,4 +124,16 @@ async function* piecesIn({ repository, folder, manifest }: NodeBackup): AsyncGen
     [pending, pendingBytes] = [[bytes], bytes.length];
   }
   if (at !== manifest.bytes) throw new DecodeError('its length differs from the manifest');
+}
+
+async function checksumOf(file: AsyncIterable<Uint8Array>, start: number, end: number): Promise<number> {
+  let checksum = 0;
+  let at = 0;
+  for await (const chunk of file) {
+    const part = chunk.subarray(Math.max(0, start - at), end - at);
+    if (part.length > 0) checksum = crc32(part, checksum);
+    at += chunk.length;
+    if (at >= end) break;
+  }
+  return checksum;
 }
