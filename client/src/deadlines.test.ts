@@ -1,6 +1,12 @@
 import { beforeEach, describe, expect, it, vi } from 'vitest';
 import { all, failureOf, range } from '../testing/helpers.ts';
-import { type ConnectOptions, connect, TransportError, type TransportRequest } from './index.ts';
+import {
+  type BatchError,
+  type ConnectOptions,
+  connect,
+  TransportError,
+  type TransportRequest,
+} from './index.ts';
 
 /** How long calls take when coordinators are frozen, slow or down. The coordinators are scripted, and time is virtual. */
 
@@ -341,5 +347,56 @@ describe('locks', () => {
     const { keys } = clientOf([({ method }) => (method === 'PUT' ? 'frozen' : {})]);
     const { result } = await timed(failureOf(keys.withLock('k', () => sleep(3_000), { ttlSeconds: 3 })));
     expect(result).toMatchObject({ code: 'lock_lost', cause: { code: 'no_response' } });
+  });
+});
+
+describe('calls for many keys', () => {
+  const names = range(5 * 256).map(String);
+  const entries = names.map((name) => [name, 1] as const);
+
+  /** Takes 100 ms for a request. Every key has the value 1. */
+  const slow: Script = ({ path, body }) => {
+    if (!path.startsWith('/v1/batch')) return { afterMs: 100 };
+    const { operations }: { operations: { op: string }[] } = JSON.parse(new TextDecoder().decode(body));
+    const version = { context: 'c', etag: '"1"', revision: '1' };
+    const value = { status: 200, valueBase64: btoa('1'), contentType: 'application/json' };
+    const results = operations.map(({ op }) => ({ ...version, ...(op === 'get' ? value : { status: 204 }) }));
+    return { afterMs: 100, status: 200, body: { results } };
+  };
+
+  it.each([
+    ['bucket', 'getMany', 150],
+    ['bucket', 'setMany', 250],
+    ['bucket', 'deleteMany', 250],
+    ['atomic', 'getMany', 150],
+    ['atomic', 'setMany', 850],
+    ['atomic', 'deleteMany', 250],
+  ] as const)('each part of %s().%s has the whole deadline', async (kind, call, deadlineMs) => {
+    const keys = clientOf([slow], { deadlineMs }).client[kind]('b');
+    const { ms } = await timed<unknown>(call === 'setMany' ? keys.setMany(entries) : keys[call](names));
+    expect(ms).toBeGreaterThan(deadlineMs);
+  });
+
+  it.each(['bucket', 'atomic'] as const)(
+    'an outage ends %s().setMany after one deadline, and later parts are not sent',
+    async (kind) => {
+      const { client, sent } = clientOf([frozen], { deadlineMs: 300 });
+      const { result, ms } = await timed(failureOf(client[kind]('b').setMany(entries)));
+      expect(ms).toBe(300);
+      expect(sent.length).toBeLessThan(256);
+      expect((result as BatchError).errors.get('1279')).toMatchObject({
+        code: 'deadline_exceeded',
+        outcome: 'none',
+      });
+    },
+  );
+
+  it('the wait for an earlier write counts towards the deadline of the first part', async () => {
+    const { keys } = clientOf([slow]);
+    const earlier = keys.set('k', 1);
+    const { result, ms } = await timed(failureOf(keys.setMany([['k', 2]], { deadlineMs: 150 })));
+    await earlier;
+    expect(result.code).toBe('batch_failed');
+    expect(ms).toBe(150);
   });
 });

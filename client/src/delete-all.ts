@@ -1,6 +1,5 @@
 import { BatchError, CircletError, invalidParameter, withOutcome } from './errors.ts';
 import { BATCH_OPERATIONS_MAX } from './limits.ts';
-import { withDeadline } from './transport/deadline.ts';
 import type { CallOptions } from './types.ts';
 
 export interface DeleteAllOptions extends CallOptions {
@@ -21,9 +20,7 @@ export async function deleteAll(bucket: Keys, options: DeleteAllOptions): Promis
   try {
     check(options);
     for await (const keys of inBatches(bucket.keys(options))) {
-      const error = await withDeadline(options, (bounded) => bucket.deleteMany(keys, bounded)).catch(
-        asBatchError,
-      );
+      const error = await bucket.deleteMany(keys, options).catch(asBatchError);
       deleted += keys.length - (error?.errors.size ?? 0);
       options.onProgress?.({ deleted });
       if (error !== undefined) throw error;

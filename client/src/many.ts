@@ -1,6 +1,8 @@
 import { invalidParameter } from './errors.ts';
 import { checkedOptions, TTL } from './options.ts';
-import type { EntryToSet, TtlOptions } from './types.ts';
+import type { Parts } from './parts.ts';
+import { abortable } from './transport/abort.ts';
+import type { EntryToSet, RequestOptions, TtlOptions } from './types.ts';
 
 /** Checks the arguments of the calls for many keys. */
 
@@ -31,4 +33,16 @@ export function encodedEntries<T>(
       ];
     }),
   );
+}
+
+/** Throws if the handle's schema refuses any of the values. */
+export async function verifyAll(
+  parts: Parts<RequestOptions>,
+  contents: ReadonlyMap<string, { readonly value: Uint8Array }>,
+  verify: (key: string, value: Uint8Array) => Promise<void>,
+): Promise<void> {
+  await parts.each([...contents], async (part, { signal }) => {
+    for (const [key, { value }] of part) await abortable(verify(key, value), signal);
+    return undefined;
+  });
 }

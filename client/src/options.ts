@@ -84,14 +84,14 @@ const RAW_PATCH: Names<RawPatchOptions> = [...CONDITION, 'ifAbsent', 'explain', 
 const RAW_REQUEST: Names<RawRequest> = ['method', 'path', 'headers', 'body', 'idempotent', ...REQUEST];
 
 /**
- * Which argument holds a call's options, their names, and what kind of call it is. An iterator and a long write
+ * Which argument holds a call's options, their names, and what kind of call it is. An iterator and a long call
  * take as long as their work does, so they apply `deadlineMs` to each of their steps themselves. A watch and a
  * mirror last until the client is closed.
  */
 type Signature = readonly [
   position: number,
   names: readonly OptionName[],
-  kind: 'read' | 'write' | 'long write' | 'iterator' | 'watch' | 'mirror',
+  kind: 'read' | 'write' | 'long read' | 'long write' | 'iterator' | 'watch' | 'mirror',
 ];
 
 export const BUCKET_CALLS: Record<Exclude<keyof Bucket<unknown>, 'name'>, Signature> = {
@@ -106,9 +106,9 @@ export const BUCKET_CALLS: Record<Exclude<keyof Bucket<unknown>, 'name'>, Signat
   entries: [0, [...KEYS, 'onError'], 'iterator'],
   watch: [0, WATCH, 'watch'],
   mirror: [0, MIRROR, 'mirror'],
-  getMany: [1, CALL, 'read'],
-  setMany: [1, WRITE, 'write'],
-  deleteMany: [1, CALL, 'write'],
+  getMany: [1, CALL, 'long read'],
+  setMany: [1, WRITE, 'long write'],
+  deleteMany: [1, CALL, 'long write'],
   deleteAll: [0, ['prefix', 'onProgress', ...CALL], 'long write'],
 };
 
@@ -131,9 +131,9 @@ export const ATOMIC_CALLS: Record<Exclude<keyof AtomicBucket<unknown>, 'name'>, 
   entries: [0, [...LIST, 'onError'], 'iterator'],
   watch: [0, WATCH, 'watch'],
   mirror: [0, MIRROR, 'mirror'],
-  getMany: [1, REQUEST, 'read'],
-  setMany: [1, [...TTL, ...REQUEST], 'write'],
-  deleteMany: [1, REQUEST, 'write'],
+  getMany: [1, REQUEST, 'long read'],
+  setMany: [1, [...TTL, ...REQUEST], 'long write'],
+  deleteMany: [1, REQUEST, 'long write'],
   deleteAll: [0, ['prefix', 'onProgress', ...REQUEST], 'long write'],
   lock: [1, LOCK, 'long write'],
   withLock: [2, LOCK, 'long write'],

@@ -16,6 +16,7 @@ import (
 	"net/http/httptrace"
 	"net/url"
 	"os"
+	"slices"
 	"strconv"
 	"strings"
 	"sync/atomic"
@@ -149,6 +150,7 @@ type request struct {
 	isFinal        func(*Error) bool // Selects transient errors that the caller wants without a retry.
 	target         string            // The path and query of Do, in place of route, names and query.
 	onlyReads      bool              // It changes nothing, although it is no GET.
+	holdsReplace   bool              // It is a batch with a put that replaces all present values.
 	invalid        error             // Why the request must not be sent.
 }
 
@@ -160,6 +162,9 @@ func (r request) path() string {
 	}
 	return cmp.Or(r.target, path.String())
 }
+
+// isReserved reports whether a path cannot hold the name.
+func isReserved(name string) bool { return name == "" || name == "." || name == ".." }
 
 // withJSON gives the request a body with one member.
 func (r request) withJSON(name string, value any) request {
@@ -177,10 +182,8 @@ type response struct {
 
 // attempt sends a request once. A transient error, also from read, moves the client to the next URL.
 func (c *Client) attempt(ctx context.Context, r request, read func(*http.Response) error) (err error) {
-	for _, name := range r.names {
-		if name == "" || name == "." || name == ".." {
-			return &Error{Code: "invalid_key", Detail: `A key or bucket name must not be "", "." or "..".`}
-		}
+	if slices.ContainsFunc(r.names, isReserved) {
+		return &Error{Code: "invalid_key", Detail: `A key or bucket name must not be "", "." or "..".`}
 	}
 	current := c.current.Load()
 	defer func() {
@@ -284,7 +287,7 @@ func (c *Client) send(ctx context.Context, r request) (response, error) {
 	ctx, cancel := bounded(ctx)
 	defer cancel()
 	end, _ := ctx.Deadline()
-	unknown, replaces := false, r.query["replace"] != ""
+	unknown, replaces := false, r.query["replace"] != "" || r.holdsReplace
 	isRead := r.method == "GET" || r.onlyReads
 	isRepeatable := isRead || r.target == ""
 	var last error

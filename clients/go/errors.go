@@ -46,11 +46,14 @@ var (
 var ErrUnchanged = errors.New("circlet: unchanged")
 
 func (e *Error) Error() string {
-	message := "circlet: " + e.Code + ": " + e.Detail
-	if e.OutcomeUnknown {
-		message += " The write may have been applied."
+	head := "circlet: " + e.Code + ": "
+	switch {
+	case !e.OutcomeUnknown:
+		return head + e.Detail
+	case e.Code == "batch_failed": // Its detail ends with the error of one key, which has an outcome of its own.
+		return head + "Some keys may have been changed. " + e.Detail
 	}
-	return message
+	return head + e.Detail + " The write may have been applied."
 }
 
 func (e *Error) Unwrap() error { return e.cause }

@@ -12,11 +12,6 @@ import (
 	"unicode/utf8"
 )
 
-const (
-	batchMax    = 256
-	parallelMax = 32 // Of one call, so that other calls still get connections.
-)
-
 // BatchError holds the error of each key for which a call for many keys has failed. [errors.Is] and [errors.As] search them all.
 type BatchError struct{ Errors map[string]error }
 
@@ -34,41 +29,44 @@ func (e *BatchError) Unwrap() (all []error) {
 // GetMany returns the values of those keys that have one. They are not a snapshot.
 // If some keys fail, it returns the values of the others and a [*BatchError].
 func (k *keys[T]) GetMany(ctx context.Context, keys []string) (map[string]T, error) {
-	ctx, cancel := bounded(ctx)
-	defer cancel()
-	values, failures := map[string]T{}, map[string]error{}
-	var results sync.Mutex
-	var running sync.WaitGroup
-	readers := make(chan struct{}, parallelMax)
-	for batch := range slices.Chunk(slices.Compact(slices.Sorted(slices.Values(keys))), batchMax) {
-		states, batchErr := k.readBatch(ctx, batch)
-		for _, key := range batch {
-			readers <- struct{}{}
-			running.Go(func() {
-				defer func() { <-readers }()
-				s, err := states[key], batchErr
-				if err == nil && (s.Status == 0 || s.SiblingsOmitted > 0) {
-					s, err = k.readWhole(ctx, key)
-				}
-				results.Lock() // Also keeps the caller's merge from running concurrently.
-				defer results.Unlock()
-				var entry Entry[T]
-				if err == nil {
-					entry, err = resolve(s, k.merge)
-				}
-				if err == nil {
-					values[key] = entry.Value
-				} else if !errors.Is(err, ErrNotFound) {
-					failures[key] = err
-				}
-			})
+	unique, values := distinct(keys), map[string]T{}
+	var resolving sync.Mutex // Also keeps the caller's merge from running concurrently.
+	errs := inParts(ctx, unique, func(ctx context.Context, part []string) []error {
+		states, err := k.readBatch(ctx, part, k.needsGets)
+		if err != nil && !k.needsGets(details(err)) {
+			return slices.Repeat([]error{err}, len(part))
 		}
-	}
-	running.Wait()
-	if len(failures) > 0 {
+		errs := make([]error, len(part))
+		inParallel(len(part), func(i int) {
+			s, ok := states[part[i]]
+			if !ok {
+				if s, errs[i] = k.readWhole(ctx, part[i]); errs[i] != nil {
+					return
+				}
+			}
+			resolving.Lock()
+			defer resolving.Unlock()
+			if entry, err := resolve(s, k.merge); err == nil {
+				values[part[i]] = entry.Value
+			} else if !errors.Is(err, ErrNotFound) {
+				errs[i] = err
+			}
+		})
+		return errs
+	})
+	if failures := failuresOf(unique, errs); len(failures) > 0 {
 		return values, &BatchError{failures}
 	}
 	return values, nil
+}
+
+// needsGets reports whether single gets may succeed although their batch has failed.
+// A proxy may refuse only the batch, and a single get of an atomic key needs none.
+func (k *keys[T]) needsGets(e *Error) bool {
+	isRefusal := e.Status/100 == 4 && e.Status != http.StatusRequestTimeout && e.Status != http.StatusTooManyRequests
+	// While large responses fill a coordinator's memory, it refuses a batch but serves small gets.
+	lacksRoom := e.Code == "overloaded" && e.Reason != "rate"
+	return k.kind == "atomic" && (isRefusal || lacksRoom)
 }
 
 // get is an operation of a batch.
@@ -79,35 +77,26 @@ type get struct {
 	Atomic bool   `json:"atomic,omitempty"`
 }
 
-// readBatch returns the keys that one request could read. The others need a get each, which retries or says why it fails.
-func (k *keys[T]) readBatch(ctx context.Context, keys []string) (map[string]state, error) {
+// readBatch returns the keys that one request could read with all their siblings.
+// The others need a get each, which retries or says why it fails.
+func (k *keys[T]) readBatch(ctx context.Context, keys []string, isFinal func(*Error) bool) (map[string]state, error) {
 	// JSON would turn a name that is not UTF-8 into another name.
-	if !utf8.ValidString(k.name) || slices.ContainsFunc(keys, func(key string) bool { return !utf8.ValidString(key) }) {
+	if len(keys) == 0 || !utf8.ValidString(k.name) || slices.ContainsFunc(keys, func(key string) bool { return !utf8.ValidString(key) }) {
 		return nil, nil
 	}
 	var gets []get
 	for _, key := range keys {
 		gets = append(gets, get{"get", k.name, key, k.kind == "atomic"})
 	}
-	r := request{method: "POST", route: "batch", query: k.quorum, onlyReads: true}
-	// A proxy may refuse only the batch, and a single get of an atomic key needs none.
-	r.isFinal = func(e *Error) bool {
-		isRefusal := e.Status/100 == 4 && e.Status != http.StatusRequestTimeout && e.Status != http.StatusTooManyRequests
-		// While large responses fill a coordinator's memory, it refuses a batch but serves small gets.
-		lacksRoom := e.Code == "overloaded" && e.Reason != "rate"
-		return k.kind == "atomic" && (isRefusal || lacksRoom)
-	}
+	r := request{method: "POST", route: "batch", query: k.quorum, onlyReads: true, isFinal: isFinal}
 	in, err := k.client.call(ctx, r.withJSON("operations", gets))
-	if r.isFinal(details(err)) {
-		return nil, nil
-	}
 	var batch struct{ Results []state }
 	if err != nil || parse(in.body, &batch) != nil || len(batch.Results) != len(keys) {
 		return nil, err
 	}
 	states := map[string]state{}
 	for i, s := range batch.Results {
-		if s.Status <= http.StatusMultipleChoices || s.Status == http.StatusNotFound {
+		if isRead := s.Status == http.StatusOK || s.Status == http.StatusMultipleChoices || s.Status == http.StatusNotFound; isRead && s.SiblingsOmitted == 0 {
 			states[keys[i]] = s
 		}
 	}
@@ -122,13 +111,21 @@ func (k *keys[T]) SetMany(ctx context.Context, values map[string]T, options ...O
 			return puts[key].invalid
 		}
 	}
-	_, err := writeEach(ctx, slices.Collect(maps.Keys(puts)), func(ctx context.Context, key string) error { return k.replace(ctx, puts[key]) })
+	putsOf := func(_ context.Context, keys []string) map[string]*request {
+		requests := map[string]*request{}
+		for _, key := range keys {
+			requests[key] = new(k.replacing(puts[key]))
+		}
+		return requests
+	}
+	set := func(ctx context.Context, key string) error { return k.replace(ctx, puts[key]) }
+	_, err := writeEach(ctx, slices.Collect(maps.Keys(puts)), batchedWrites{k.client, k.kind, k.name, putsOf, set})
 	return err
 }
 
 // DeleteMany deletes each key, and fails as SetMany does.
 func (k *keys[T]) DeleteMany(ctx context.Context, keys []string) error {
-	_, err := writeEach(ctx, slices.Compact(slices.Sorted(slices.Values(keys))), k.delete)
+	_, err := k.deleteEach(ctx, distinct(keys))
 	return err
 }
 
@@ -150,15 +147,41 @@ func (k *keys[T]) deleteRange(ctx context.Context, within Range) (deleted int, e
 		if err != nil {
 			return deleted, err
 		}
-		if batch = append(batch, key); len(batch) == batchMax {
-			count, err := writeEach(ctx, batch, k.delete)
+		if batch = append(batch, key); len(batch) == partMax {
+			count, err := k.deleteEach(ctx, batch)
 			if deleted, batch = deleted+count, nil; err != nil {
 				return deleted, err
 			}
 		}
 	}
-	count, err := writeEach(ctx, batch, k.delete)
+	count, err := k.deleteEach(ctx, batch)
 	return deleted + count, err
+}
+
+func (k *keys[T]) deleteEach(ctx context.Context, keys []string) (int, error) {
+	return writeEach(ctx, keys, batchedWrites{k.client, k.kind, k.name, k.deletesOf, k.delete})
+}
+
+// deletesOf reads ordinary keys first, as a single delete does.
+func (k *keys[T]) deletesOf(ctx context.Context, keys []string) map[string]*request {
+	requests := map[string]*request{}
+	if k.kind == "atomic" {
+		for _, key := range keys {
+			requests[key] = new(k.request("DELETE", key))
+		}
+		return requests
+	}
+	states, err := k.readBatch(ctx, keys, func(*Error) bool { return true })
+	if err != nil {
+		return nil // Each key gets a single call, which retries or says why it fails.
+	}
+	for key, s := range states {
+		if requests[key] = nil; s.Status != http.StatusNotFound {
+			requests[key] = new(k.request("DELETE", key))
+			requests[key].headers["Circlet-Context"] = s.Context
+		}
+	}
+	return requests
 }
 
 func (k *keys[T]) delete(ctx context.Context, key string) (err error) {
@@ -171,30 +194,29 @@ func (k *keys[T]) delete(ctx context.Context, key string) (err error) {
 }
 
 // writeEach returns how many writes have succeeded.
-func writeEach(ctx context.Context, keys []string, write func(context.Context, string) error) (int, error) {
-	ctx, cancel := bounded(ctx)
-	defer cancel()
-	errs, slots := make([]error, len(keys)), make(chan struct{}, parallelMax)
-	var running sync.WaitGroup
-	for i, key := range keys {
-		slots <- struct{}{}
-		running.Go(func() {
-			defer func() { <-slots }()
-			errs[i] = write(ctx, key)
-		})
-	}
-	running.Wait()
-	failures := map[string]error{}
-	failure := &Error{Code: "batch_failed", Transient: true, cause: &BatchError{failures}}
-	for i, err := range errs {
-		failure.OutcomeUnknown = failure.OutcomeUnknown || err == nil || OutcomeUnknown(err)
-		if err != nil {
-			failures[keys[i]], failure.Transient = err, failure.Transient && details(err).Transient
-		}
-	}
+func writeEach(ctx context.Context, keys []string, writes batchedWrites) (int, error) {
+	errs := inParts(ctx, keys, writes.run)
+	failures := failuresOf(keys, errs)
 	if len(failures) == 0 {
 		return len(keys), nil
+	}
+	failure := &Error{Code: "batch_failed", Transient: true, OutcomeUnknown: len(failures) < len(keys), cause: &BatchError{failures}}
+	for _, err := range failures {
+		failure.OutcomeUnknown = failure.OutcomeUnknown || OutcomeUnknown(err)
+		failure.Transient = failure.Transient && details(err).Transient
 	}
 	failure.Detail = fmt.Sprintf("%d of the keys could not be written. The first: %v", len(failures), cmp.Or(errs...))
 	return len(keys) - len(failures), failure
 }
+
+func failuresOf(keys []string, errs []error) map[string]error {
+	failures := map[string]error{}
+	for i, err := range errs {
+		if err != nil {
+			failures[keys[i]] = err
+		}
+	}
+	return failures
+}
+
+func distinct(keys []string) []string { return slices.Compact(slices.Sorted(slices.Values(keys))) }

@@ -72,21 +72,8 @@ type gate struct {
 func (g *gates) run(ctx context.Context, path string, width int, work func(context.Context) error) error {
 	ctx, cancel := bounded(ctx)
 	defer cancel()
-	id := slot{path, width}
-	g.Lock()
-	if g.inUse[id] == nil {
-		g.inUse[id] = &gate{inside: make(chan struct{}, width)}
-	}
-	mine := g.inUse[id]
-	mine.users++
-	g.Unlock()
-	defer func() {
-		g.Lock()
-		defer g.Unlock()
-		if mine.users--; mine.users == 0 {
-			delete(g.inUse, id)
-		}
-	}()
+	mine, drop := g.use(slot{path, width})
+	defer drop()
 	select {
 	case mine.inside <- struct{}{}:
 		defer func() { <-mine.inside }()
@@ -96,6 +83,36 @@ func (g *gates) run(ctx context.Context, path string, width int, work func(conte
 		return transient("deadline_exceeded", ctx.Err())
 	}
 	return work(ctx)
+}
+
+// try enters the gate if it has room, until the caller leaves.
+func (g *gates) try(path string, width int) (leave func(), ok bool) {
+	mine, drop := g.use(slot{path, width})
+	select {
+	case mine.inside <- struct{}{}:
+		return func() { <-mine.inside; drop() }, true
+	default:
+		drop()
+		return nil, false
+	}
+}
+
+// use returns the gate, which exists until all its users have dropped it.
+func (g *gates) use(id slot) (mine *gate, drop func()) {
+	g.Lock()
+	defer g.Unlock()
+	if g.inUse[id] == nil {
+		g.inUse[id] = &gate{inside: make(chan struct{}, id.number)}
+	}
+	mine = g.inUse[id]
+	mine.users++
+	return mine, func() {
+		g.Lock()
+		defer g.Unlock()
+		if mine.users--; mine.users == 0 {
+			delete(g.inUse, id)
+		}
+	}
 }
 
 // call sends a request once the client has a connection to spare.
@@ -121,9 +138,13 @@ func (c *Client) write(ctx context.Context, r request, bucket, path string) (in 
 		in, err = c.call(ctx, r)
 		return err
 	})
+	c.logWarning(in.header.Get("Circlet-Warning"), bucket)
+	return in, err
+}
+
+func (c *Client) logWarning(warning, bucket string) {
 	minute := time.Now().Unix() / 60
-	if strings.Contains(in.header.Get("Circlet-Warning"), "bucket_ttl") && c.warnedIn.Swap(minute) != minute {
+	if strings.Contains(warning, "bucket_ttl") && c.warnedIn.Swap(minute) != minute {
 		slog.Warn("circlet: a value may lack its bucket's TTL", "bucket", bucket)
 	}
-	return in, err
 }

@@ -17,6 +17,7 @@ import {
   whileAway,
 } from './scenarios.ts';
 import { EXPIRY } from './expiry.ts';
+import { MANY } from './many.ts';
 import { TRANSACTIONS } from './transactions.ts';
 
 const REFUSED = { code: 'precondition_failed', unknown: false };
@@ -441,6 +442,7 @@ export const CAPABILITIES: typeof SCENARIOS = {
     expect(proxy.sent('PUT').map(({ query }) => String(query))).toEqual(['w=all']);
   },
 
+  ...MANY,
   ...EXPIRY,
   ...TRANSACTIONS,
 };

@@ -37,6 +37,7 @@ export async function within<O extends Bounded, T>(
       }),
     );
   const timer = setTimeout(onTimeout, limitMs);
+  if (limitMs <= 0) onTimeout();
   const unsubscribe = onAbort(options.signal, () => controller.abort(options.signal?.reason));
   const endsAtMs = Math.min(options.endsAtMs ?? Number.POSITIVE_INFINITY, performance.now() + limitMs);
   try {

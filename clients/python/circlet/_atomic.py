@@ -1,4 +1,4 @@
-from collections.abc import AsyncGenerator, Callable, Iterable, Mapping
+from collections.abc import AsyncGenerator, Callable, Iterable, Mapping, Sequence
 from contextlib import AbstractAsyncContextManager
 from dataclasses import replace
 from time import monotonic
@@ -19,12 +19,12 @@ from ._keys import (
     _Keys,
     changed,
     headers_of,
-    operations_request,
     whole,
 )
 from ._lease import Lock, lock_path
 from ._lock import Mutex
 from ._patch import Operation, Patched, explain_missing_value, increment_of, refuse_idle_ttl
+from ._send import operations_request
 from ._values import META, Entry, labels_of, revision_of, ttl_of
 
 
@@ -233,6 +233,9 @@ class AsyncAtomic[V = Any](_Keys[V]):
 
     async def _replace(self, request: Request, end: float, idempotency_key: str | None = None) -> object:
         return await self._write(request, end, idempotency_key)
+
+    async def _deletes_of(self, keys: Sequence[str], end: float) -> dict[str, Request]:
+        return {key: self._request("DELETE", key) for key in keys}
 
     async def _write_if(
         self,

@@ -1,4 +1,4 @@
-from collections.abc import Callable
+from collections.abc import Callable, Sequence
 from dataclasses import replace
 from typing import Any, cast
 
@@ -58,9 +58,24 @@ class AsyncBucket[V = Any](_Keys[V]):
         return existed
 
     async def _replace(self, request: Request, end: float, idempotency_key: str | None = None) -> object:
-        request.query["replace"] = 1
         async with self._turn(request.path, end):
-            return await self._write(request, end, idempotency_key)
+            return await self._write(self._replacing(request), end, idempotency_key)
+
+    def _replacing(self, put: Request) -> Request:
+        put.query["replace"] = 1
+        return put
+
+    async def _deletes_of(self, keys: Sequence[str], end: float) -> dict[str, Request | None]:
+        try:
+            states = await self._read_batch(keys, end, lambda _: True) if keys else {}
+        except CircletError:
+            return {}  # Each key gets a single call, which retries or says why it fails.
+        return {
+            key: None
+            if state["status"] == 404
+            else self._request("DELETE", key, headers_of(None, state["context"]))
+            for key, state in states.items()
+        }
 
     async def _read_for_update(self, key: str, end: float) -> tuple[State, dict[str, object]]:
         """With a merge, goes on without owners that are down: a value that they hold becomes a sibling.

@@ -91,6 +91,11 @@ class BatchError(CircletError):
     values: dict[str, Any]
     """The values that `get_many` has read."""
 
+    def __str__(self) -> str:
+        # The detail ends with the error of one key, which has an outcome of its own.
+        doubt = "Some keys may have been changed. " if self.outcome_unknown else ""
+        return f"{self.code}: {doubt}{self.args[1]}"
+
 
 class _UnavailableBatchError(BatchError, UnavailableError):
     """Every key has failed for a cause that may pass."""

@@ -101,7 +101,7 @@ class Traces(WithBucket):
         with requests() as seen:
             self.keys.get("k")
             with trace.use_span(span):
-                self.keys.delete_many(["a", "b"])
+                self.keys.delete_many(list(map(str, range(66))))  # Two batches.
                 Circlet(traceparent=lambda: None).atomic(self.name).get("k")
         sent = [request.headers.get("traceparent") for request in seen]
         self.assertEqual(sent, [None, self.TRACEPARENT, self.TRACEPARENT, None])
