@@ -175,9 +175,9 @@ export default defineConfig({
       files: [`${workspace}/src/**/*.{ts,tsx}`],
       rules: forbidImports(...ladder(workspace)),
     })),
-    // The command words the errors of files as the servers do.
+    // The command reads a file of settings, and words the errors of files, as the servers do.
     {
-      files: ['cli/src/main.ts', 'cli/src/output/failure.ts'],
+      files: ['cli/src/main.ts', 'cli/src/output/failure.ts', 'cli/src/support/token-source.ts'],
       rules: forbidImports(...ladder('cli', 'shared')),
     },
     // An overlay holds the servers' secrets file. The commands load this folder on demand.

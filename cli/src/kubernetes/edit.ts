@@ -2,10 +2,10 @@ import { spawnSync } from 'node:child_process';
 import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { text as readAll } from 'node:stream/consumers';
+import { streamText } from '@circlet/shared/io/bounded-text.ts';
 import { parseSecrets, SecretsError } from '@circlet/shared/io/secrets.ts';
 import { EXIT } from '../output/exit-codes.ts';
-import { Failure } from '../output/failure.ts';
+import { Failure, fileFailure } from '../output/failure.ts';
 import { say } from '../output/terminal.ts';
 import type { TokenEntry } from '../support/new-token.ts';
 import { clusterIdOf, S3_ENV } from './cluster/layout.ts';
@@ -34,7 +34,7 @@ export async function editSecret(directory: string, name: string): Promise<void>
     say(`The new file makes the coordinators ${effectOnTokens(before, text)}.`);
     await awaitAccess(store);
   };
-  if (!process.stdin.isTTY) return await save(await readAll(process.stdin));
+  if (!process.stdin.isTTY) return await save(await readStdin());
 
   const folder = mkdtempSync(join(tmpdir(), 'circlet-edit-'));
   const draft = join(folder, name);
@@ -75,5 +75,13 @@ function problemOfSecretsFile(text: string, before: string): string | undefined 
   } catch (error) {
     if (error instanceof SecretsError) return error.message;
     throw error;
+  }
+}
+
+async function readStdin(): Promise<string> {
+  try {
+    return await streamText(process.stdin);
+  } catch (error) {
+    throw fileFailure('read standard input', error);
   }
 }

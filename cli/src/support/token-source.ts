@@ -1,6 +1,7 @@
-import { existsSync, readFileSync, statSync } from 'node:fs';
+import { existsSync, statSync } from 'node:fs';
 import { dirname } from 'node:path';
 import type { ConnectOptions } from '@circlet/client/index.ts';
+import { fileText } from '@circlet/shared/io/bounded-text.ts';
 import { Failure, fileFailure, usageFailure } from '../output/failure.ts';
 import { sayWarning } from '../output/terminal.ts';
 import { checkStdinUse } from './stdin.ts';
@@ -49,7 +50,7 @@ function following(path: string, first: string): () => string {
 function tokenIn(path: string): string {
   let text: string;
   try {
-    text = readFileSync(path, 'utf8').trim();
+    text = fileText(path).trim();
   } catch (error) {
     const failure = fileFailure(`read the token in ${isSurelyPath(path) ? path : 'the given file'}`, error);
     if (isSurelyPath(path)) throw failure;

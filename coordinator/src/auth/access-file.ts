@@ -1,4 +1,10 @@
-import { type Access, type AccessEntry, AccessError, parseAccess } from '@circlet/shared/api/access-file.ts';
+import {
+  ACCESS_BYTES_MAX,
+  type Access,
+  type AccessEntry,
+  AccessError,
+  parseAccess,
+} from '@circlet/shared/api/access-file.ts';
 import { ignoredLogEvent } from '@circlet/shared/config/ignored-settings.ts';
 import type { LogEvent } from '@circlet/shared/host/machine.ts';
 import { hash } from '../node/builtins.ts';
@@ -16,9 +22,10 @@ export function watchAccess(
   adopt: (access: Access, fileSha256: string) => void,
 ): { close(): void } {
   let current: Access['tokens'] = new Map();
-  let fields: Record<string, string> = {};
+  let fields: Record<string, string | number> = {};
   try {
     return watchFiles([path], {
+      bytesMax: ACCESS_BYTES_MAX,
       adopt: ([text = '']) => {
         const access = parseAccess(text, (why) => log(ignoredLogEvent({ setting: path, why })));
         adopt(access, hash('sha256', text, 'hex'));
@@ -34,8 +41,11 @@ export function watchAccess(
   }
 }
 
+/** Collectors cut or drop a very long line. */
+const LOGGED_NAMES_MAX = 100;
+
 /** A token counts as changed if its name has another hash, a successor, other rights or other limits. */
-function changedNames(earlier: Access['tokens'], later: Access['tokens']): Record<string, string> {
+function changedNames(earlier: Access['tokens'], later: Access['tokens']): Record<string, string | number> {
   const before = Map.groupBy(earlier, ([, { name }]) => name);
   const after = Map.groupBy(later, ([, { name }]) => name);
   const names = {
@@ -45,9 +55,12 @@ function changedNames(earlier: Access['tokens'], later: Access['tokens']): Recor
       (name) => before.has(name) && JSON.stringify(before.get(name)) !== JSON.stringify(after.get(name)),
     ),
   };
-  return Object.fromEntries(
-    Object.entries(names).flatMap(([field, list]) => (list.length > 0 ? [[field, list.join()]] : [])),
-  );
+  const fields: Record<string, string | number> = {};
+  for (const [field, list] of Object.entries(names)) {
+    if (list.length > 0) fields[field] = list.slice(0, LOGGED_NAMES_MAX).join();
+    if (list.length > LOGGED_NAMES_MAX) fields[`${field}Count`] = list.length;
+  }
+  return fields;
 }
 
 function messageOf(error: unknown): string {

@@ -127,6 +127,15 @@ describe('tokens of real providers', () => {
     }
     expect(requests).toEqual([]);
   });
+
+  it('a key set without an end is refused, and the log names the limit', async () => {
+    const { issuer } = await mockProvider(KEY);
+    const { status, logged } = await coordinator({ issuer, jwks: '/dev/zero' });
+    expect(await status(await analyst(issuer))).toBe(503);
+    expect(logged('issuer_unreachable')).toContainEqual({
+      reason: '/dev/zero is unusable: it is larger than 4 MiB',
+    });
+  });
 });
 
 describe('refused tokens', () => {

@@ -1,7 +1,8 @@
-import { parseJsonText } from '@circlet/shared/api/json-text.ts';
+import { JsonFault, parseJsonText } from '@circlet/shared/api/json-text.ts';
 import type { LogEvent } from '@circlet/shared/host/machine.ts';
+import { streamText, TooLarge } from '@circlet/shared/io/bounded-text.ts';
 import { createLocalJWKSet, type JSONWebKeySet, type JWTVerifyGetKey } from 'jose';
-import { readFile, sleep } from '../node/builtins.ts';
+import { createReadStream, sleep } from '../node/builtins.ts';
 import { URL_START } from './url-start.ts';
 
 export interface ProviderOptions {
@@ -113,18 +114,22 @@ async function locate({ issuer, jwks = '', log }: ProviderOptions): Promise<Loca
 }
 
 async function readJson(source: string): Promise<unknown> {
-  const text = URL_START.test(source) ? await download(source) : await readFile(source, 'utf8');
   try {
-    return parseJsonText(text);
+    return parseJsonText(
+      await streamText(URL_START.test(source) ? await download(source) : createReadStream(source)),
+    );
   } catch (error) {
-    throw new Error(`${source} is not JSON: ${(error as Error).message}`, { cause: error });
+    if (error instanceof TooLarge) throw new Error(`${source} is unusable`, { cause: error });
+    if (error instanceof JsonFault)
+      throw new Error(`${source} is not JSON: ${error.message}`, { cause: error });
+    throw error;
   }
 }
 
-async function download(url: string): Promise<string> {
+async function download(url: string): Promise<AsyncIterable<Uint8Array> | []> {
   const response = await fetch(url, { signal: AbortSignal.timeout(FETCH_MS_MAX), redirect: 'manual' });
-  const text = await response.text();
-  if (response.ok) return text;
+  if (response.ok) return response.body ?? [];
+  await response.body?.cancel();
   const needsCredentials = response.status === 401 || response.status === 403;
   throw new Error(
     `${url} responded ${response.status}${needsCredentials ? ': give the keys with --oidc-jwks' : ''}`,

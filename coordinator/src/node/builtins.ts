@@ -5,7 +5,6 @@
 export { AsyncLocalStorage } from 'node:async_hooks';
 export { isUtf8 } from 'node:buffer';
 export { hash, randomBytes } from 'node:crypto';
-export { existsSync, readFileSync } from 'node:fs';
-export { readFile } from 'node:fs/promises';
+export { createReadStream, existsSync, readFileSync } from 'node:fs';
 export { setTimeout as sleep } from 'node:timers/promises';
 export { crc32, gunzipSync } from 'node:zlib';

@@ -1,5 +1,5 @@
 import { expect, it } from 'vitest';
-import { parseAccess } from './access-file.ts';
+import { ACCESS_BYTES_MAX, parseAccess } from './access-file.ts';
 
 const entry = (name: string, digit: string) =>
   `{"name": "${name}", "sha256": "${digit.repeat(64)}",\n "grants": [{"buckets": ["b"], "may": ["read"]}]}`;
@@ -35,4 +35,31 @@ it('an access file that Windows has saved is read, or refused for its encoding',
   const saved = `\uFEFF${FILE.replaceAll('\n', '\r\n')}`;
   expect(parseAccess(saved)).toEqual(parseAccess(FILE));
   expect(() => parseAccess(Buffer.from(saved, 'utf16le').toString())).toThrow('UTF-16');
+});
+
+it('an access file with 50,000 tokens is within the limits, and a repeat at its end is found', () => {
+  const tokens = Array.from({ length: 50_000 }, (_, i) => ({
+    name: `tenant-${i}`,
+    sha256: String(i).padStart(64, '0'),
+    grants: [{ buckets: [`tenant-${i}`], may: ['read', 'write', 'list'] }],
+  }));
+  const text = JSON.stringify({ tokens: [...tokens, { ...tokens[0], name: 'copy' }] }, null, 2);
+  expect(text.length).toBeLessThan(ACCESS_BYTES_MAX);
+  expect(() => parseAccess(text)).toThrow('"copy" has the same token as another entry');
+});
+
+it.each([
+  ['entries', `{"tokens": [${'{},'.repeat(600_000)}{}]}`],
+  ['levels', '['.repeat(600_001)],
+])('an access file with too many %s is refused', (_, text) => {
+  expect(() => parseAccess(text)).toThrow('it has more than 600,000 JSON values');
+});
+
+it('the check of an access file ends at its first invalid entry', () => {
+  expect(() => parseAccess('{"tokens": [{}, {"unknown": 1}]}')).toThrow(/^tokens\.0\.name: /);
+});
+
+it('the refusal of an access file with very many unknown fields is short', () => {
+  const fields = Object.fromEntries(Array.from({ length: 1_000 }, (_, i) => [`field${i}`, 1]));
+  expect(() => parseAccess(JSON.stringify({ tokens: [], ...fields }))).toThrow(/^.{1,600}$/);
 });

@@ -1,4 +1,5 @@
 import * as z from 'zod';
+import { firstRepeated } from './first-repeated.ts';
 import { JsonFault, parseJsonText, placeOfMember, repeatedName } from './json-text.ts';
 import { type Grant, JWT_NAME_PREFIX, RIGHTS } from './rights.ts';
 
@@ -15,14 +16,10 @@ import { type Grant, JWT_NAME_PREFIX, RIGHTS } from './rights.ts';
  * matched against the claims of a JWT. The file is reloaded when it changes, and an invalid version is
  * ignored.
  */
-const grants = z
-  .array(
-    z.strictObject({
-      buckets: z.array(z.string().min(1).max(129)).min(1),
-      may: z.array(z.enum(RIGHTS)).min(1),
-    }),
-  )
-  .min(1);
+const grants = listOf(
+  z.strictObject({ buckets: listOf(z.string().min(1).max(129), 1), may: listOf(z.enum(RIGHTS), 1) }),
+  1,
+);
 const rate = z.number().positive().optional();
 const tokenHash = {
   sha256: z.string().regex(/^[0-9a-f]{64}$/),
@@ -32,7 +29,7 @@ const tokenHash = {
 // Strict, so that a coordinator refuses a restriction that it does not know instead of ignoring it.
 const accessFile = z.strictObject({
   // Required: a file without `tokens` is probably a mistake that would lock out every client.
-  tokens: z.array(
+  tokens: listOf(
     z.strictObject({
       name: z
         .string()
@@ -49,10 +46,35 @@ const accessFile = z.strictObject({
       requestsPerSecond: rate,
     }),
   ),
-  roles: z
-    .array(z.strictObject({ name: z.string().min(1).max(256), grants, requestsPerSecond: rate }))
-    .default([]),
+  roles: listOf(
+    z.strictObject({ name: z.string().min(1).max(256), grants, requestsPerSecond: rate }),
+  ).default([]),
 });
+
+/** Like `z.array`, but stops at the first invalid item. The faults of all items would take seconds, and fill the heap. */
+function listOf<Item extends z.ZodType>(item: Item, lengthMin = 0) {
+  return z
+    .array(z.unknown())
+    .min(lengthMin)
+    .transform((inputs, context) => {
+      const items: z.output<Item>[] = [];
+      for (const [i, input] of inputs.entries()) {
+        const parsed = item.safeParse(input);
+        if (!parsed.success) {
+          for (const issue of parsed.error.issues) context.addIssue({ ...issue, path: [i, ...issue.path] });
+          break;
+        }
+        items.push(parsed.data);
+      }
+      return items;
+    });
+}
+
+/** A coordinator serves nothing while it parses the file. Both limits leave room for 50,000 tokens with a grant each. */
+export const ACCESS_BYTES_MAX = 16 * 2 ** 20;
+const VALUES_MAX = 600_000;
+/** A message about unknown fields names them all. */
+const MESSAGE_LENGTH_MAX = 500;
 
 export interface AccessEntry {
   readonly name: string;
@@ -78,7 +100,11 @@ export class AccessError extends Error {
 export function parseAccess(text: string, tolerateRepeat?: (why: string) => void): Access {
   let json: unknown;
   try {
-    json = parseJsonText(text);
+    let values = 0;
+    json = parseJsonText(text, undefined, () => {
+      if (++values > VALUES_MAX)
+        throw new AccessError(`it has more than ${VALUES_MAX.toLocaleString('en')} JSON values`);
+    });
   } catch (error) {
     throw error instanceof JsonFault ? new AccessError(`it is not JSON: ${error.message}`) : error;
   }
@@ -94,7 +120,8 @@ export function parseAccess(text: string, tolerateRepeat?: (why: string) => void
     const { issues } = parsed.error;
     // A misspelt field is also a missing one, but only the unknown name has a place.
     const issue = issues.find(({ code }) => code === 'unrecognized_keys') ?? issues[0];
-    const { path = [], message = 'not valid' } = issue ?? {};
+    const path = issue?.path ?? [];
+    const message = issue?.message.slice(0, MESSAGE_LENGTH_MAX) ?? 'not valid';
     const unknown = issue?.code === 'unrecognized_keys' ? issue.keys.slice(0, 1) : [];
     throw faultAt([...path, ...unknown], path.length === 0 ? message : `${path.join('.')}: ${message}`);
   }
@@ -104,12 +131,12 @@ export function parseAccess(text: string, tolerateRepeat?: (why: string) => void
     const i = names.lastIndexOf(name);
     return i < tokens.length ? ['tokens', i] : ['roles', i - tokens.length];
   };
-  const duplicate = names.find((name, i) => names.indexOf(name) !== i);
+  const duplicate = firstRepeated(names, (name) => name);
   if (duplicate !== undefined) throw faultAt(pathOf(duplicate), `the name "${duplicate}" is used twice`);
   const all = tokens.flatMap(({ next, ...token }) =>
     next === undefined ? [token] : [token, { ...token, sha256: next.sha256, expiresAt: next.expiresAt }],
   );
-  const same = all.find(({ sha256 }, i) => all.findIndex((other) => other.sha256 === sha256) !== i);
+  const same = firstRepeated(all, ({ sha256 }) => sha256);
   if (same !== undefined)
     throw faultAt(pathOf(same.name), `"${same.name}" has the same token as another entry`);
   return {

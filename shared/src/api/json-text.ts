@@ -32,10 +32,17 @@ interface Open {
   member: string | number;
 }
 
-/** Parses JSON that a person has typed, perhaps with a byte order mark. Throws a `JsonFault`. */
-export function parseJsonText(text: string, reviver?: Parameters<typeof JSON.parse>[1]): unknown {
+/**
+ * Parses JSON that a person has typed, perhaps with a byte order mark. Throws a `JsonFault`. `onValue` is called for each
+ * value before any is built, so it can refuse a text by throwing.
+ */
+export function parseJsonText(
+  text: string,
+  reviver?: Parameters<typeof JSON.parse>[1],
+  onValue?: () => void,
+): unknown {
   if (text.slice(0, 4).includes('\0')) throw new JsonFault('it seems to be UTF-16, so save it as UTF-8', 0);
-  scanJson(withoutMark(text));
+  scanJson(withoutMark(text), onValue);
   return JSON.parse(withoutMark(text), reviver);
 }
 
@@ -69,8 +76,11 @@ function withoutMark(text: string): string {
 }
 
 function placeOf(text: string, at: number): string {
-  const lines = text.slice(0, at).split(/\r\n?|\n/);
-  return `line ${lines.length}, column ${(lines.at(-1)?.length ?? 0) + 1}`;
+  const before = text.slice(0, at);
+  const lineEnd = /\r\n?|\n/g;
+  let [line, lineStart] = [1, 0];
+  while (lineEnd.test(before)) [line, lineStart] = [line + 1, lineEnd.lastIndex];
+  return `line ${line}, column ${at - lineStart + 1}`;
 }
 
 /** Throws a `JsonFault` unless the text is JSON. `visit` learns where each value begins, or its name if it has one. */

@@ -1,6 +1,6 @@
-import { readFile } from 'node:fs/promises';
 import type { DetailedPeerCertificate, TLSSocket } from 'node:tls';
 import { requiresTls } from '../config/cluster-options.ts';
+import { fileText } from './bounded-text.ts';
 import { type CredentialExpiry, expiryOf } from './certificate-expiry.ts';
 import { connectTo, DIAL_MS, nameOf, type NatsOptions } from './nats-dial.ts';
 import { socketOf } from './nats-socket.ts';
@@ -18,7 +18,7 @@ export function watchNatsExpiries(options: NatsOptions): () => CredentialExpiry[
     .map((server) => () => presentedBy(server, options));
   if (certFile !== undefined)
     checks.push(async () => [
-      { kind: 'certificate', name: 'NATS client', atMs: expiryOf(await readFile(certFile, 'utf8')) },
+      { kind: 'certificate', name: 'NATS client', atMs: expiryOf(fileText(certFile)) },
     ]);
   const known: CredentialExpiry[][] = [];
   const checkAll = (): void => {

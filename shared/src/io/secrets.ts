@@ -1,7 +1,7 @@
 import { hkdfSync, randomBytes } from 'node:crypto';
-import { readFileSync } from 'node:fs';
 import type { Ignored } from '../config/ignored-settings.ts';
 import { type SipKey, sipKey } from '../hash/siphash.ts';
+import { fileText } from './bounded-text.ts';
 import { fileCause } from './file-errors.ts';
 
 /**
@@ -29,7 +29,7 @@ export class SecretsError extends Error {
 export function readSecrets(path: string): Secrets & { readonly ignored: readonly Ignored[] } {
   let text: string;
   try {
-    text = readFileSync(path, 'utf8');
+    text = fileText(path);
   } catch (error) {
     const code = error instanceof Error && 'code' in error ? String(error.code) : 'unreadable';
     const why = code === 'ENOENT' ? 'create it, or name another' : fileCause(error);
