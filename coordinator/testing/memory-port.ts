@@ -148,9 +148,14 @@ export class MemoryPort implements CoordinatorPort {
     };
   }
 
-  async usage({ node }: Omit<UsageRequest, 'id'>): Promise<UsageResponse> {
+  async usage({ node, after, limit }: Omit<UsageRequest, 'id'>): Promise<UsageResponse> {
     const page = this.usagePages.get(node);
-    return page === undefined ? { kind: 'noResponse', why: 'silent' } : { kind: 'usage', ...page };
+    if (page === undefined) return { kind: 'noResponse', why: 'silent' };
+    return {
+      kind: 'usage',
+      ...page,
+      buckets: page.buckets.filter(({ name }) => name > after).slice(0, limit),
+    };
   }
 
   transaction(): never {

@@ -15,8 +15,8 @@ interface Limits {
 }
 
 const OPERATOR_LIMITS: Limits = { pendingMax: 16, timeoutMs: 5_000 };
-/** All nodes are asked at once. If one does not respond, every response waits that long. */
-export const USAGE_LIMITS: Limits = { pendingMax: NODES_MAX, timeoutMs: 1_500 };
+/** All nodes are asked at once, for all buckets and for single ones. If one does not respond, every response waits that long. */
+export const USAGE_LIMITS: Limits = { pendingMax: 2 * NODES_MAX, timeoutMs: 1_500 };
 /** Leaves room for the exchanges of events and two reports. */
 export const INQUIRY_LIMITS: Limits = { pendingMax: 3 * NODES_MAX, timeoutMs: 4_000 };
 

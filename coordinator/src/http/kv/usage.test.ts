@@ -1,3 +1,4 @@
+import type { Usage } from '@circlet/shared/api/buckets.ts';
 import { WHOLE_SHARE } from '@circlet/shared/protocol/operator-node/usage.ts';
 import { expect, it, vi } from 'vitest';
 import { type TestApp, testApp } from '../../../testing/app.ts';
@@ -59,4 +60,29 @@ it('usage reports only the bucket that the query names, and refuses other parame
     buckets: [{ bucket: 'a' }],
   });
   expect((await test.app.request('/v1/usage?prefix=a')).status).toBe(400);
+});
+
+const LONGEST = 'z'.repeat(128);
+const NEIGHBOURS = ['a', 'a\0', 'aé', 'b', 'b\0', 'b0\0', 'ba', 'é', `${LONGEST.slice(1)}y`, LONGEST]
+  .map((name) => Buffer.from(name).toString('latin1'))
+  .toSorted();
+
+it('simultaneous requests for single buckets get what the whole list has of each', async () => {
+  const test = testApp();
+  report(test, NEIGHBOURS);
+  const { buckets } = (await usageOf(test)) as Usage;
+  const names = [...buckets.map(({ bucket }) => bucket), 'absent'];
+  const singles = names.map(async (name) => {
+    const response = await test.app.request(`/v1/usage?bucket=${encodeURIComponent(name)}`);
+    return ((await response.json()) as Usage).buckets;
+  });
+  expect(await Promise.all(singles)).toEqual([...buckets.map((each) => [each]), []]);
+});
+
+it('the usage of one bucket asks each node once, for two counts', async () => {
+  const test = testApp();
+  report(test, NEIGHBOURS);
+  const spy = vi.spyOn(test.port, 'usage');
+  await test.app.request('/v1/usage?bucket=b');
+  expect(spy.mock.calls).toEqual(NODES.map((node) => [{ node, after: 'a\xff', limit: 2 }]));
 });

@@ -1,5 +1,6 @@
 import { binary, bool, type Infer, list, struct, varint } from '../../codec/schema.ts';
 import { BUCKET_BYTES_MAX } from '../limits.ts';
+import { withTail } from '../tail.ts';
 
 /** With the longest names and numbers, a page takes 580 kB. */
 export const USAGE_PAGE_BUCKETS = 4_000;
@@ -10,7 +11,10 @@ export const WHOLE_SHARE = 1_000_000;
 const storedName = binary(BUCKET_BYTES_MAX);
 
 /** A coordinator requests a page of a node's counts: those of the buckets after this one, in byte order. */
-export const usageRequest = struct({ id: varint, after: storedName });
+export const usageRequest = withTail(struct({ id: varint, after: storedName }), {
+  /** The coordinator needs only this many of them. */
+  limit: { tag: 192, schema: varint },
+});
 
 export const usageResponse = struct({
   id: varint,

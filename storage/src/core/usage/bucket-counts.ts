@@ -139,7 +139,7 @@ export class BucketCounts {
     for (const count of this.sorted.from({ name })) {
       // After a swap of slots, the bytes are approximate until both have ended.
       if (count.name !== name) page.push({ ...count, bytes: Math.max(0, count.bytes) });
-      if (page.length === limit) break;
+      if (page.length >= limit) break;
     }
     return page;
   }

@@ -127,9 +127,9 @@ export class Usage {
   }
 
   /** Returns the counts of the buckets after `after`, for the node `name` of the ring. */
-  page(after: string, ring: Ring, name: string, trees: Trees): UsagePage {
+  page(after: string, ring: Ring, name: string, trees: Trees, limit = USAGE_PAGE_BUCKETS): UsagePage {
     if (this.progress.kind !== 'done') return UNKNOWN_USAGE;
-    const buckets = this.counts.page(after, USAGE_PAGE_BUCKETS);
+    const buckets = this.counts.page(after, Math.min(limit, USAGE_PAGE_BUCKETS));
     return {
       isKnown: true,
       isCapped: this.counts.isCapped,
