@@ -5,14 +5,14 @@ import { formatBytes, plural } from '../ui/format.ts';
 import { type KeysAddress, keysHref, listHref } from './address.ts';
 import { partsOf } from './folders.ts';
 import { Name } from './names.tsx';
-import { ESTIMATES, useUsage } from './usage.ts';
+import { ESTIMATES, useBucketUsage } from './usage.ts';
 
 /** The way from the buckets to the open folder, and the bucket's two kinds of key. */
 export function BucketHeader({ address }: { readonly address: KeysAddress }): VNode {
   const { may } = useSession();
   const { bucket, prefix, folders } = address;
   // The tabs work without their figures, and the list of buckets says why those are missing.
-  const usage = useUsage().data?.buckets.find((each) => each.bucket === bucket);
+  const usage = useBucketUsage(bucket);
   const parts = partsOf(prefix, folders).slice(0, -1);
   const tab = (atomic: boolean): VNode => {
     const amount = atomic ? usage?.atomic : usage?.ordinary;

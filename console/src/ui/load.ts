@@ -1,4 +1,5 @@
 import { useCallback, useEffect, useMemo, useRef, useState } from 'preact/hooks';
+import { Pace } from './pace.ts';
 
 /** The state of a request. After a failed refresh, both `data` and `error` are set. */
 export interface Load<T> {
@@ -9,12 +10,12 @@ export interface Load<T> {
 }
 
 export interface RefreshableLoad<T> extends Load<T> {
-  /** Like `reload`, but lets a running call finish first, so that frequent refreshes cannot starve a slow one. */
+  /** Like `reload`, but waits for a running call and the rest after it ({@link Pace}), so frequent refreshes do no harm. */
   readonly refresh: () => void;
 }
 
 export interface LoadOptions {
-  /** Loads again this long after each result, while the tab is visible. */
+  /** Loads again this long after each result, or later if loads are slow ({@link Pace}), while the tab is visible. */
   readonly everyMs?: number | undefined;
 }
 
@@ -31,16 +32,18 @@ export function useLoad<T>(
   { everyMs }: LoadOptions = {},
 ): RefreshableLoad<T> {
   const subject = useMemo(() => ({}), [...inputs]);
+  const pace = useMemo(() => new Pace(), [subject]);
   const [result, setResult] = useState<Result<T>>();
   const [reloads, setReloads] = useState(0);
   const reload = useCallback(() => setReloads((count) => count + 1), []);
-  const call = useRef<'none' | 'running' | 'outdated'>('none');
+  const call = useRef<'none' | 'busy' | 'outdated'>('none');
   useEffect(() => {
     const stopping = new AbortController();
     const { signal } = stopping;
     let timer: ReturnType<typeof setTimeout> | undefined;
     const run = async (): Promise<void> => {
-      call.current = 'running';
+      call.current = 'busy';
+      const startedMs = performance.now();
       try {
         const data = await load(signal);
         if (!signal.aborted) setResult({ subject, data });
@@ -50,11 +53,12 @@ export function useLoad<T>(
           setResult((last) => ({ subject, error, data: last?.subject === subject ? last.data : undefined }));
       }
       if (signal.aborted) return;
-      settle();
-      if (everyMs !== undefined) timer = setTimeout(runIfVisible, everyMs);
+      const restMs = pace.restAfter(performance.now() - startedMs);
+      timer = setTimeout(() => endRest(restMs), restMs);
     };
-    const settle = (): void => {
+    const endRest = (restedMs: number): void => {
       if (call.current === 'outdated') reload();
+      else if (everyMs !== undefined) timer = setTimeout(runIfVisible, Math.max(0, everyMs - restedMs));
       call.current = 'none';
     };
     const runIfVisible = (): void => {
