@@ -9,8 +9,9 @@ import {
   skipLines,
 } from './csv-layout.ts';
 import { parseRows } from './csv.ts';
+import { HEAD_LINES_MAX, noDataInHead } from './head.ts';
 import { InputError, isBlank } from './record.ts';
-import { Splitter } from './splitter.ts';
+import { piecesOfHead } from './splitter.ts';
 import { isComment } from './titles.ts';
 
 /** These rows decide the separator and the number of columns, so that a title or a damaged first row fails alone. */
@@ -33,18 +34,22 @@ export function headerlessLayout(
   const text = head.subarray(skipLines(head, firstLine - 1).offset);
   const sample = (separator: string) => {
     const dialect = { separator, trim, quotes };
-    const splitter = new Splitter({ dialect, bytesMax, firstLine });
-    const pieces = [...splitter.push(text), ...(complete ? splitter.end() : [])]
+    const lines = piecesOfHead(text, complete, { dialect, bytesMax, firstLine })
+      .take(HEAD_LINES_MAX)
+      .toArray();
+    const pieces = lines
       .filter(({ bytes }) => !isBlank(bytes.toString()) && !isComment(bytes.toString()))
       .slice(0, SAMPLE_ROWS);
     const widths = parseRows(pieces, dialect).map((fields) =>
       typeof fields === 'string' ? 1 : widthOf(fields, columns?.length),
     );
-    return { dialect, rows: pieces.length, width: commonest(widths) };
+    const isFinal = pieces.length === SAMPLE_ROWS || lines.length === HEAD_LINES_MAX;
+    if (isFinal && pieces.length === 0) throw noDataInHead();
+    return { dialect, rows: pieces.length, width: commonest(widths), isFinal };
   };
   const usual = sample(given ?? usualSeparator);
   const samples = given === undefined ? SEPARATORS.map(sample) : [usual];
-  if (!complete && samples.some(({ rows }) => rows < SAMPLE_ROWS)) return undefined;
+  if (!complete && samples.some(({ isFinal }) => !isFinal)) return undefined;
 
   const separated = samples.filter(({ width }) => width > 1);
   const named = separated.filter(({ width }) => width === columns?.length);

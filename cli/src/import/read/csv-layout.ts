@@ -1,8 +1,10 @@
+import { firstRepeated } from '@circlet/shared/api/first-repeated.ts';
 import { namesLike } from '../fields.ts';
-import { type Fields, parseRows } from './csv.ts';
+import { type Fields, parseRows, TOO_MANY_COLUMNS } from './csv.ts';
+import { HEAD_LINES_MAX, noDataInHead } from './head.ts';
 import { isNumber, NO_HEADER_ADVICE } from './header-doubt.ts';
 import { isBlank, InputError } from './record.ts';
-import { type Dialect, Splitter } from './splitter.ts';
+import { type Dialect, piecesOfHead } from './splitter.ts';
 import { isComment, TITLE_ROWS_MAX } from './titles.ts';
 
 export interface LayoutOptions {
@@ -60,6 +62,8 @@ interface Candidate {
   readonly header: Header | undefined;
   /** The row below the header, blank or not. Undefined if the head ends before it. */
   readonly next: Row | undefined;
+  /** More of the file would not help. */
+  readonly hasGivenUp?: true;
 }
 
 /**
@@ -82,11 +86,15 @@ export function findLayout(
   const rowsMax = options.headerLine === undefined ? TITLE_ROWS_MAX + 1 : 1;
   const read = (separator: string, trim: boolean): Candidate => {
     const dialect = { separator, trim, quotes: options.quotes ?? true };
-    const splitter = new Splitter({ dialect, bytesMax, firstLine });
-    const pieces = [...splitter.push(head.subarray(offset)), ...(complete ? splitter.end() : [])];
+    const pieces = piecesOfHead(head.subarray(offset), complete, { dialect, bytesMax, firstLine });
     const rows: Row[] = [];
     let header: Header | undefined;
+    let passed = 0;
     for (const piece of pieces) {
+      if (header === undefined && passed === HEAD_LINES_MAX)
+        return { dialect, rows, header, next: undefined, hasGivenUp: true };
+      // Only blank rows lie below this header, which looks like a comment.
+      if (passed++ > HEAD_LINES_MAX) break;
       const [fields = []] = piece.bytes.length === 0 ? [] : parseRows([piece], dialect);
       const row = { line: piece.line, fields, text: piece.bytes.toString('utf8', 0, TEXT_BYTES_MAX) };
       if (header !== undefined) {
@@ -111,10 +119,14 @@ export function findLayout(
 
   const chosen = choose(candidates, usual);
   if (chosen?.header === undefined) {
-    if (!complete && candidates.some(({ rows }) => rows.length < rowsMax)) return undefined;
+    if (!complete && candidates.some(({ rows, hasGivenUp }) => rows.length < rowsMax && !hasGivenUp))
+      return undefined;
     const spelled = otherSpelling(candidates, options.key);
-    if (spelled === undefined || isRespelled) throw new InputError(whyNoHeader(candidates, options));
-    return findLayout(head, complete, { ...options, key: spelled }, bytesMax, true);
+    if (spelled !== undefined && !isRespelled)
+      return findLayout(head, complete, { ...options, key: spelled }, bytesMax, true);
+    if (candidates.some(({ rows, hasGivenUp }) => hasGivenUp && rows.length === 0))
+      throw noDataInHead('Remove them, or give --header-line');
+    throw new InputError(whyNoHeader(candidates, options));
   }
   const { dialect, header, rows, next } = chosen;
   const names = header.fields;
@@ -134,7 +146,10 @@ export function findLayout(
         (similar === undefined ? '' : `, and otherwise --key "${similar}"`),
     );
   }
-  const duplicate = names.find((name, i) => name !== '' && names.indexOf(name) !== i);
+  const duplicate = firstRepeated(
+    names.filter((name) => name !== ''),
+    (name) => name,
+  );
   if (duplicate !== undefined)
     throw new InputError(
       `two columns are named "${duplicate}" on line ${header.line}. Rename one. ${NO_HEADER_ADVICE}`,
@@ -244,9 +259,10 @@ function filled(fields: Fields): number {
 }
 
 function whyNoHeader(candidates: readonly Candidate[], { key, headerLine }: LayoutOptions): string {
-  const [likeliest] = candidates
-    .flatMap(({ rows }) => rows.slice(0, 1))
-    .toSorted((a, b) => filled(b.fields) - filled(a.fields));
+  const firsts = candidates.flatMap(({ rows }) => rows.slice(0, 1));
+  const likeliest =
+    firsts.find(({ fields }) => fields === TOO_MANY_COLUMNS) ??
+    firsts.toSorted((a, b) => filled(b.fields) - filled(a.fields))[0];
   if (likeliest === undefined) {
     return headerLine === undefined
       ? 'it is empty, and its first line should name the columns'

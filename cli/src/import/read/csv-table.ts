@@ -25,6 +25,7 @@ interface TableOptions {
 }
 
 const NO_QUOTES_ADVICE = '; if quotes are plain text in this file, give --no-quotes';
+const ROWS_PER_PARSE = 1_000;
 const ROW_NUMBER = /^\d+$/;
 
 /** Reads a table of a known layout, from its header on. Each row is stored as a JSON object of strings. */
@@ -67,13 +68,21 @@ export class CsvTable implements RecordReader {
   }
 
   push(chunk: Buffer): AnyRecord[] {
-    return this.#read(this.#splitter.push(chunk));
+    return this.#readAll(this.#splitter.push(chunk));
   }
 
   end(): AnyRecord[] {
-    const records = this.#read(this.#splitter.end());
+    const records = this.#readAll(this.#splitter.end());
     this.#checkHeaderAgainst([]);
     return records;
+  }
+
+  #readAll(pieces: Iterable<Piece>): AnyRecord[] {
+    const records: AnyRecord[] = [];
+    const group: Piece[] = [];
+    for (const piece of pieces)
+      if (group.push(piece) === ROWS_PER_PARSE) records.push(...this.#read(group.splice(0)));
+    return [...records, ...this.#read(group)];
   }
 
   #read(pieces: readonly Piece[]): AnyRecord[] {
@@ -84,7 +93,7 @@ export class CsvTable implements RecordReader {
       if (this.#layout.hasHeader && line === this.#layout.firstLine) continue;
       const fields = this.#asPlainText(piece) ?? rows[i] ?? [];
       if (typeof fields !== 'string' && fields.every(isBlank)) {
-        this.#remarks.blankRows++;
+        this.#remarks.noteBlankRow(line);
         continue;
       }
       if (this.#isComment(piece, fields)) {

@@ -1,18 +1,23 @@
 import { isUtf8 } from 'node:buffer';
 import { CsvError, parse } from 'csv-parse/sync';
+import { formatCount } from '../../output/human.ts';
 import type { Dialect, Piece } from './splitter.ts';
 
 /** The fields of a row, or why it has none. */
 export type Fields = readonly string[] | string;
 
 const LINE_FEED = Buffer.from('\n');
+const QUOTE = 0x22;
+/** Fifteen times a spreadsheet's. The parser makes a string for each, several times over for a header. */
+const COLUMNS_MAX = 250_000;
+export const TOO_MANY_COLUMNS = `more than ${formatCount(COLUMNS_MAX)} columns`;
 
 /**
  * Returns the fields of each piece. Well-formed pieces share one call of the parser, whose setup costs as
  * much as ten rows.
  */
 export function parseRows(pieces: readonly Piece[], dialect: Dialect): Fields[] {
-  const faults = pieces.map(faultOf);
+  const faults = pieces.map((piece) => faultOf(piece, dialect));
   const rows = pieces.filter((piece, i) => faults[i] === undefined && piece.bytes.length > 0);
   const together = parseLines(rows, dialect);
   let next = 0;
@@ -23,9 +28,21 @@ export function parseRows(pieces: readonly Piece[], dialect: Dialect): Fields[] 
   });
 }
 
-function faultOf({ tooLong, fault, bytes }: Piece): string | undefined {
+function faultOf({ tooLong, fault, bytes }: Piece, dialect: Dialect): string | undefined {
   if (tooLong) return `longer than ${bytes.length} bytes${fault === undefined ? '' : `, and ${fault}`}`;
+  if (bytes.length >= COLUMNS_MAX && columnsIn(bytes, dialect) > COLUMNS_MAX) return TOO_MANY_COLUMNS;
   return isUtf8(bytes) ? fault : 'not valid UTF-8';
+}
+
+function columnsIn(row: Buffer, { separator, quotes }: Dialect): number {
+  const separatorByte = separator.charCodeAt(0);
+  let columns = 1;
+  let isQuoted = false;
+  for (let at = 0; at < row.length; at++) {
+    if (quotes && row[at] === QUOTE) isQuoted = !isQuoted;
+    else if (!isQuoted && row[at] === separatorByte) columns++;
+  }
+  return columns;
 }
 
 /** Undefined if the parser sees other rows than the splitter did: it also trims rare spaces, which can uncover a quote. */

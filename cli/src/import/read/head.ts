@@ -1,6 +1,15 @@
-import { RECORD_BYTES_MAX } from './record.ts';
+import { formatCount } from '../../output/human.ts';
+import { InputError, RECORD_BYTES_MAX } from './record.ts';
 
 const SHORT_BYTES = 64 * 1024;
+/** How many lines a reader searches for the beginning of the data. */
+export const HEAD_LINES_MAX = 10_000;
+
+export function noDataInHead(advice = 'Remove them'): InputError {
+  return new InputError(
+    `it begins with ${formatCount(HEAD_LINES_MAX)} lines that are blank, titles or comments. ${advice}`,
+  );
+}
 
 /** The beginning of the input, which a reader holds back until it knows how to read the rest. */
 export class Head {

@@ -10,6 +10,9 @@ const UNLIKE_NAMES = [
   /^[\da-f]{8}-[\da-f-]{27}$/i,
 ];
 
+/** The longest mail address. Its pattern is slow on a longer text. */
+const UNLIKE_NAME_LENGTH_MAX = 254;
+
 export function isNumber(field: string): boolean {
   return NUMBER.test(field.trim());
 }
@@ -21,7 +24,9 @@ export function looksLikeRecord(header: readonly string[], row: readonly string[
   if (isNumber(keyName) && (isNumber(key) || key === '')) return true;
   if (keyName !== key && shapeOf(keyName) === shapeOf(key)) return true;
   if (columns.some(([name, field]) => /\p{L}/u.test(name) && isNumber(field))) return false;
-  return columns.some(([name, field]) => UNLIKE_NAMES.some((kind) => kind.test(name) && kind.test(field)));
+  return columns
+    .filter((texts) => texts.every(({ length }) => length <= UNLIKE_NAME_LENGTH_MAX))
+    .some(([name, field]) => UNLIKE_NAMES.some((kind) => kind.test(name) && kind.test(field)));
 }
 
 /** `A-7` and `A-12` have the same shape. */

@@ -118,11 +118,11 @@ export class JsonReader implements RecordReader {
     return typeof fields.make(Buffer.from(first)) !== 'string';
   }
 
-  #read(pieces: readonly Piece[]): AnyRecord[] {
+  #read(pieces: Iterable<Piece>): AnyRecord[] {
     const records: AnyRecord[] = [];
     for (const piece of pieces) {
       if (!piece.tooLong && piece.bytes.every(isJsonSpace)) {
-        this.#remarks.blankRows++;
+        this.#remarks.noteBlankRow(piece.line);
         continue;
       }
       if (isJsonComment(piece.bytes)) {

@@ -7,7 +7,7 @@ const QUOTED: SplitterOptions = { dialect: { separator: ',', quotes: true, trim:
 
 function split(chunks: readonly Buffer[], options: SplitterOptions): Piece[] {
   const splitter = new Splitter(options);
-  return [...chunks.flatMap((chunk) => splitter.push(chunk)), ...splitter.end()];
+  return [...chunks.flatMap((chunk) => [...splitter.push(chunk)]), ...splitter.end()];
 }
 
 function texts(input: string, options: SplitterOptions): string[] {
@@ -62,8 +62,8 @@ test('a record of exactly the maximum size is not too long', () => {
 
 test('the splitter keeps its memory bounded on an endless line', () => {
   const splitter = new Splitter({ bytesMax: 100 });
-  for (let i = 0; i < 1_000; i++) expect(splitter.push(Buffer.alloc(1_000, 'x'))).toEqual([]);
-  expect(splitter.end().map((piece) => [piece.bytes.length, piece.tooLong])).toEqual([[100, true]]);
+  for (let i = 0; i < 1_000; i++) expect([...splitter.push(Buffer.alloc(1_000, 'x'))]).toEqual([]);
+  expect([...splitter.end()].map((piece) => [piece.bytes.length, piece.tooLong])).toEqual([[100, true]]);
 });
 
 test('the splitter reports input that ends inside quotes', () => {

@@ -35,11 +35,19 @@ export interface SplitterOptions {
 
 type State = 'fieldStart' | 'plain' | 'quoted' | 'quoteInQuoted' | 'closed' | 'closedCr';
 
+const SLICE_BYTES = 16 * 1024;
 const LF = 0x0a;
 const CR = 0x0d;
 const QUOTE = 0x22;
 const SPACE = 0x20;
 const TAB = 0x09;
+
+/** Splits only as much of the beginning of an input as the caller takes. `complete` says that the input ends there. */
+export function* piecesOfHead(head: Buffer, complete: boolean, options: SplitterOptions): Generator<Piece> {
+  const splitter = new Splitter(options);
+  yield* splitter.push(head);
+  if (complete) yield* splitter.end();
+}
 
 /**
  * Cuts a stream of bytes into records, wherever the chunks of the stream happen to end. A record ends at LF or CRLF.
@@ -75,12 +83,15 @@ export class Splitter {
     this.#line = firstLine;
   }
 
-  push(bytes: Buffer): Piece[] {
-    const pieces: Piece[] = [];
+  /** Splits as the caller takes the records, because an object for each of millions of short lines would fill the heap. */
+  *push(bytes: Buffer): Generator<Piece> {
     const unread = [bytes];
-    for (let next = unread.pop(); next !== undefined; next = unread.pop())
-      unread.push(...this.#scan(next, pieces));
-    return pieces;
+    for (let next = unread.pop(); next !== undefined; next = unread.pop()) {
+      if (next.length > SLICE_BYTES) unread.push(next.subarray(SLICE_BYTES));
+      const pieces: Piece[] = [];
+      unread.push(...this.#scan(next.subarray(0, SLICE_BYTES), pieces));
+      yield* pieces;
+    }
   }
 
   /** Adds to `pieces`. If it meets a stray quote, it returns the bytes after the record and the record, to be read again. */
@@ -133,20 +144,20 @@ export class Splitter {
     return [];
   }
 
-  /** Returns the last record if the input ends without a line end. */
-  end(): Piece[] {
-    const pieces: Piece[][] = [];
+  /** Yields the last record if the input ends without a line end. */
+  *end(): Generator<Piece> {
     for (;;) {
       const isCut = this.#state === 'quoted';
       if (isCut) this.#leaveUnclosed();
       const again = this.#rewind(Buffer.alloc(0), 'record');
       if (again !== undefined) {
-        pieces.push(this.push(again));
+        yield* this.push(again);
         continue;
       }
       // An open quote in the last field is also what a file that was cut off ends with.
       if (isCut && this.#field === this.#strayQuotes?.width) this.#stray = { mayBePlain: false };
-      return [...pieces.flat(), ...(this.#record.isEmpty ? [] : [this.#finish()])];
+      if (!this.#record.isEmpty) yield this.#finish();
+      return;
     }
   }
 

@@ -1,3 +1,5 @@
+import { HEAD_LINES_MAX, noDataInHead } from './head.ts';
+
 /** How many lines with text may stand above the records, unless `--header-line` points past them. */
 export const TITLE_ROWS_MAX = 50;
 
@@ -8,7 +10,7 @@ export function mayBeginComment(byte: number | undefined): boolean {
 
 /** `#,name` is a header and `#17` a value, but `# note` and `#a note` are comments. So is the end of a Markdown code block. */
 export function isComment(line: string): boolean {
-  return /^\s*(?:#+|\/\/)(?: |$|[^,;\t|\d ]+ )|^```\s*$/.test(line);
+  return /^\s*(?:#+(?!#)|\/\/)(?: |$|[^,;\t|\d ]+ )|^```\s*$/.test(line);
 }
 
 /** No record of JSON begins like this. */
@@ -43,7 +45,7 @@ export function titlesAboveJson(head: Buffer, complete: boolean, mayBeText: bool
       withText++;
       if (!isTitle || withText > TITLE_ROWS_MAX) return NONE;
     }
-    lines++;
+    if (++lines === HEAD_LINES_MAX) throw noDataInHead();
   }
   return complete ? NONE : undefined;
 }

@@ -1,4 +1,8 @@
-import { plural } from '../../output/human.ts';
+import { formatCount, plural } from '../../output/human.ts';
+import { InputError } from '../read/record.ts';
+
+/** A spreadsheet can write all its 1,048,576 rows, however few are filled. */
+const BLANK_RUN_MAX = 1_100_000;
 
 /** How the input was read, and what was left out of it. */
 export interface InputSummary {
@@ -29,6 +33,19 @@ export class Remarks {
   readonly notes: string[] = [];
   readonly warnings: string[] = [];
   readonly #rows = new Map<string, { readonly firstLine: number; count: number }>();
+  /** The latest run of blank lines. */
+  #blank = { firstLine: 0, lastLine: -1 };
+
+  /** Throws {@link InputError} if too many follow each other, as in a small gzip file that unpacks to nothing else. */
+  noteBlankRow(line: number): void {
+    const firstLine = line === this.#blank.lastLine + 1 ? this.#blank.firstLine : line;
+    if (line - firstLine >= BLANK_RUN_MAX)
+      throw new InputError(
+        `more than ${formatCount(BLANK_RUN_MAX)} blank lines begin on line ${firstLine}. Remove them`,
+      );
+    this.#blank = { firstLine, lastLine: line };
+    this.blankRows++;
+  }
 
   /** Counts a row that has an oddity. All rows with the same `text` make one warning. */
   warnOfRow(line: number, text: string): void {
