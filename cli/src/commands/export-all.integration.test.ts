@@ -55,6 +55,15 @@ test('import --all restores every bucket of export --all, with its properties, a
   expect(withoutRevisions(copy.stdout)).toBe(withoutRevisions(exported));
 });
 
+test('export --all lists the third bucket while it waits for the second', async () => {
+  const third = Promise.withResolvers<undefined>();
+  proxy.fault = ({ path }) => {
+    if (path === '/v1/kv/users') third.resolve(undefined);
+    return path === '/v1/kv/counters' ? third.promise : undefined;
+  };
+  expect((await exportAll('--retry-for', '0s')).code).toBe(0);
+});
+
 test('import --all keeps the other properties of a bucket unless --replace is given, and names those it cannot store', async () => {
   await target.setBucket('own', { r: 1 });
   const line = '{"bucket":"own","properties":{"w":1}}\n';

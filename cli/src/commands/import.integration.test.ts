@@ -49,6 +49,8 @@ beforeEach(() => {
   folder = temporaryFolder();
 });
 
+/** For a fault that picks a record by its path. */
+const ONE_PER_REQUEST = ['--concurrency', '64'];
 const timedOut = afterForwarding(problem('timeout', { outcome: 'unknown' }));
 const busyFor = (seconds: number): Fault =>
   problem('overloaded', { outcome: 'none' }, { 'retry-after': `${seconds}` });
@@ -174,6 +176,24 @@ test('importing the same file again stores nothing twice, even with repeated rec
   expect(await valueCount()).toBe(17);
 });
 
+test('import sends batches by default, and stores nothing twice if their response is lost', async () => {
+  proxy.failNext('POST', loseResponse);
+  const result = await importFile(input('people.ndjson', people(250)), '-o', 'json');
+  expect(reportIn(result)).toMatchObject({ stored: 250, failed: 0 });
+  expect(proxy.sent('PUT')).toEqual([]);
+  expect(await valueCount()).toBe(250);
+});
+
+test.each([403, 404, 405])(
+  'by default, import does without a batch route that a proxy answers with %i',
+  async (status) => {
+    proxy.fault = ({ path }) => (path === '/v1/batch' ? respond(status, 'no') : undefined);
+    const result = await importFile(input('people.ndjson', people(120)), '-o', 'json');
+    expect(reportIn(result)).toMatchObject({ ending: 'finished', stored: 120, failed: 0, errors: {} });
+    expect(await valueCount()).toBe(120);
+  },
+);
+
 test('import retries 503, 429, lost responses and unknown outcomes until each record is stored once', async () => {
   const faults = [
     problem('quorum_unavailable', { outcome: 'none' }),
@@ -184,7 +204,7 @@ test('import retries 503, 429, lost responses and unknown outcomes until each re
   ];
   proxy.fault = ({ path, headers }) =>
     firstAttempt(headers) ? faults[Number(/\d+$/.exec(path)) % 6] : undefined;
-  const result = await importFile(input('people.ndjson', people(12)), '-o', 'json');
+  const result = await importFile(input('people.ndjson', people(12)), ...ONE_PER_REQUEST, '-o', 'json');
   expect(result.code).toBe(0);
   expect(result.stderr).toBe('');
   const report = reportIn(result);
@@ -304,7 +324,7 @@ test('a failed CSV row is written to the errors file as JSON, and importing that
   writeFileSync(csv, 'id,name\n1,Anna\n2,Ben\n');
   const errors = join(folder, 'errors.ndjson');
   proxy.fault = ({ path }) => (path.endsWith('/1') ? timedOut : undefined);
-  const result = await importFile(csv, '--errors', errors, '--retry-for', '0s');
+  const result = await importFile(csv, ...ONE_PER_REQUEST, '--errors', errors, '--retry-for', '0s');
   expect(result.code).toBe(1);
   expect(result.stderr).toContain('The write may have happened, or appear later.');
   proxy.next();
@@ -493,7 +513,7 @@ test('a second Ctrl-C ends an import without waiting', async () => {
     '--url',
     proxy.url,
   ]);
-  await expect.poll(() => proxy.sent('PUT').length, { timeout: 20_000 }).toBe(2);
+  await expect.poll(() => proxy.sent('POST').length, { timeout: 20_000 }).toBe(1);
   hanging.child.kill('SIGINT');
   await expect.poll(() => hanging.stderrSoFar(), { timeout: 20_000 }).toContain('Stopping');
   // A signal within 250 ms of the first counts as the same Ctrl-C.
@@ -523,6 +543,7 @@ test('records that await a retry at SIGTERM count as neither stored nor failed',
     'id',
     '--url',
     proxy.url,
+    ...ONE_PER_REQUEST,
     '-o',
     'json',
   ]);

@@ -8,13 +8,14 @@ import { EXIT, type ExitCode } from '../output/exit-codes.ts';
 import { Failure, explain, usageFailure } from '../output/failure.ts';
 import { formatCount, plural } from '../output/human.ts';
 import { EXISTS, LOCKED } from '../import/atomic-sender.ts';
+import { AutoBatching } from '../import/auto-batching.ts';
 import { Destinations } from '../import/destinations.ts';
 import { checkMayRestore, type RestoredProperties, restoreProperties } from '../import/properties.ts';
 import { showProgress } from '../import/report/display.ts';
 import { ErrorsFile, errorEntry } from '../import/report/errors-file.ts';
 import type { PropertiesLine } from '../import/read/export-line.ts';
 import { exportReader } from '../import/read/export-reader.ts';
-import { type Chunk, type Ending, Importer } from '../import/importer.ts';
+import { BATCH_WEIGHT, type Chunk, type Ending, Importer } from '../import/importer.ts';
 import { type Input, type InputOptions, addInputOptions } from '../import/read/input.ts';
 import { type AnyRecord, asAtomic, InputError } from '../import/read/record.ts';
 import { formatReport, reportOf } from '../import/report/report.ts';
@@ -54,8 +55,7 @@ interface Options extends GlobalOptions, QuorumOptions, InputOptions, AtomicOpti
 }
 
 const CONCURRENCY_DEFAULT = 64;
-/** Measured: eight batches of 100 saturate a small cluster, and with 64 it refuses most of them. */
-const BATCH_CONCURRENCY_DEFAULT = 8;
+const BATCH_CONCURRENCY_DEFAULT = CONCURRENCY_DEFAULT / BATCH_WEIGHT;
 
 export function addImport(program: Command): void {
   const command = program
@@ -81,12 +81,19 @@ export function addImport(program: Command): void {
     .addOption(
       number(
         '--concurrency <n>',
-        `concurrent requests (default: ${CONCURRENCY_DEFAULT}; with --batch, ${BATCH_CONCURRENCY_DEFAULT})`,
+        `concurrent requests, of one record each without --batch (default: ${CONCURRENCY_DEFAULT}; of batches, ${BATCH_CONCURRENCY_DEFAULT})`,
         1,
         1024,
       ),
     )
-    .addOption(number('--batch <n>', 'records per request', 2, BATCH_OPERATIONS_MAX))
+    .addOption(
+      number(
+        '--batch <n>',
+        'records per request (default: up to 100; with --concurrency, 1)',
+        2,
+        BATCH_OPERATIONS_MAX,
+      ),
+    )
     .option('--replace', 'replace what a key holds instead of adding a sibling; also restores deleted keys')
     .option('--if-absent', 'skip keys that already have another value, and count them')
     .option('--restart-ttls', 'count the TTLs of an export from now; also stores values that have expired')
@@ -221,11 +228,14 @@ function importerFor(bucket: string, options: Options, errorsFile: ErrorsFile | 
   const stop = new AbortController();
   const mode = modeOf(options);
   const isBatched = options.batch !== undefined;
+  // Whoever limits the requests means to limit the load, which batches would multiply.
+  const auto = isBatched || options.concurrency !== undefined ? undefined : new AutoBatching();
   const isValueAlone = /^\/?key$/.test(options.key ?? '') && /^\/?value$/.test(options.value ?? '');
   const destinations = new Destinations(client, {
     bucket,
     mode,
     isBatched,
+    auto,
     atomicClient: clientFrom(options, { autoBatch: true }),
     quorum: callOptionsFrom(options),
   });
@@ -242,9 +252,10 @@ function importerFor(bucket: string, options: Options, errorsFile: ErrorsFile | 
     bucket,
     skip: options.skip,
     concurrency: options.concurrency ?? (isBatched ? BATCH_CONCURRENCY_DEFAULT : CONCURRENCY_DEFAULT),
-    batch: options.batch ?? 1,
+    batch: options.batch ?? auto?.records ?? 1,
+    auto,
     restartTtls,
-    inOrder: mode !== 'add',
+    inOrder: mode !== 'add' || auto !== undefined,
     retryForMs: options.retryFor,
     send: destinations.send,
     tally,

@@ -2,6 +2,7 @@ import { expect, test } from 'vitest';
 import { CircletError } from '@circlet/client/index.ts';
 import { problemError } from '@circlet/client/problems.ts';
 import { useVirtualTime } from '../../testing/virtual-time.ts';
+import { AutoBatching } from './auto-batching.ts';
 import { type Chunk, type ImportOptions, Importer } from './importer.ts';
 import type { AnyRecord } from './read/record.ts';
 import type { Item, Send } from './sender.ts';
@@ -294,4 +295,33 @@ test('an input error is thrown only after the requests in flight are counted', a
   });
   await expect(importer.run(broken())).rejects.toThrow('disk gone');
   expect(tally.stored).toBe(2);
+});
+
+/** The record numbers of each request of an import with the default batches, in the order in which they were sent. */
+async function autoUnitsOf(...chunks: AnyRecord[][]): Promise<number[][]> {
+  const units: number[][] = [];
+  const send: Send = async (items) => {
+    units.push(items.map((item) => item.record.number));
+    await new Promise((resolve) => setTimeout(resolve, 10));
+    return await stored(items);
+  };
+  const auto = new AutoBatching();
+  await setup(send, { auto, batch: auto.records, concurrency: 64, inOrder: true }).importer.run(
+    chunksOf(...chunks),
+  );
+  return units;
+}
+
+test('a default batch does not wait for the next chunk of the input', async () => {
+  expect(await autoUnitsOf([record(1), record(2)], [record(3)])).toEqual([[1, 2], [3]]);
+});
+
+test('a default batch holds records of one bucket', async () => {
+  const records = ['a', 'a', 'b'].map((bucket, i) => ({ ...record(i + 1), bucket }));
+  expect(await autoUnitsOf(records)).toEqual([[1, 2], [3]]);
+});
+
+test('a repeated key waits for its earlier record, and holds up no default batch', async () => {
+  const records = [record(1, 'a'), record(2, 'a'), record(3), record(4)];
+  expect(await autoUnitsOf(records)).toEqual([[1], [3, 4], [2]]);
 });

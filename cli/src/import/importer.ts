@@ -4,6 +4,7 @@ import { CircletError } from '@circlet/client/index.ts';
 import { codeOf } from '../support/client-results.ts';
 import { isGrantedLock } from '../support/locks.ts';
 import { isInterruption, withRetry } from '../support/with-retry.ts';
+import type { AutoBatching } from './auto-batching.ts';
 import { Batches, operationBytes, OPERATIONS_BYTES_MAX } from './batches.ts';
 import { unexpired } from './expiry.ts';
 import { RepeatCounter, idempotencyKey, identityOf, keyDigest } from './idempotency.ts';
@@ -20,6 +21,11 @@ export interface ImportOptions {
   readonly concurrency: number;
   /** Records in one request. */
   readonly batch: number;
+  /**
+   * With it, only some records share a request, and none waits for more input. A batch counts as one concurrent request
+   * for each of its records, up to {@link BATCH_WEIGHT}. It needs `inOrder`.
+   */
+  readonly auto?: AutoBatching | undefined;
   /** Send the records of one key sequentially, in input order. */
   readonly inOrder?: boolean;
   /** Count each exported TTL from now, even if the value has expired. */
@@ -53,6 +59,8 @@ export type Ending =
  * is.
  */
 const GIVE_UP_MS_MIN = 5_000;
+/** Measured: eight batches of 100 saturate a small cluster, as 64 single requests do. With 64 batches it refuses most. */
+export const BATCH_WEIGHT = 8;
 
 /**
  * Sends records with bounded concurrency until each is settled: acknowledged, or failed and passed to
@@ -72,6 +80,7 @@ export class Importer {
   /** With `inOrder`: the keys of the batch that is being gathered, and the last running unit of each key. */
   readonly #keysInBatch = new Set<string>();
   readonly #lastOfKey = new Map<string, Promise<void>>();
+  #lastBucket: string | undefined;
   #ending: Ending = { kind: 'finished' };
   #successes = 0;
   #lastSuccessMs = performance.now();
@@ -112,7 +121,7 @@ export class Importer {
       readAll = !this.#halt.signal.aborted;
     } finally {
       // Even if the input fails, store and count the records already read before reporting.
-      for (const unit of this.#batches.flush()) await this.#launch(unit);
+      await this.#flush();
       await Promise.all(this.#running);
     }
     // If every record was read and settled, the import finished, even if a stop or a give-up came at the very
@@ -137,14 +146,31 @@ export class Importer {
         tally.locks++;
       } else {
         this.#unsettled.add(record.number);
-        if (this.#options.inOrder === true) {
-          const key = nameOf(item.record);
-          if (this.#keysInBatch.has(key)) for (const unit of this.#batches.flush()) await this.#launch(unit);
-          this.#keysInBatch.add(key);
-        }
-        for (const unit of this.#batches.add(item)) await this.#launch(unit);
+        await this.#add(item);
       }
     }
+    // The next chunk of a pipe may be long in coming.
+    if (this.#options.auto !== undefined) await this.#flush();
+  }
+
+  async #add(item: Item): Promise<void> {
+    const { inOrder, auto } = this.#options;
+    const { record } = item;
+    const key = nameOf(record);
+    if (this.#keysInBatch.has(key)) await this.#flush();
+    if (auto !== undefined) {
+      // The buckets of one unit would go one after the other.
+      if (record.bucket !== this.#lastBucket) await this.#flush();
+      this.#lastBucket = record.bucket;
+      // A record that waits for an earlier one of its key would hold up a whole batch.
+      if (!auto.takes(record) || this.#lastOfKey.has(key)) return await this.#launch([item]);
+    }
+    if (inOrder === true) this.#keysInBatch.add(key);
+    for (const unit of this.#batches.add(item)) await this.#launch(unit);
+  }
+
+  async #flush(): Promise<void> {
+    for (const unit of this.#batches.flush()) await this.#launch(unit);
   }
 
   #withIdempotencyKeys(record: ImportRecord): Item {
@@ -159,9 +185,10 @@ export class Importer {
     return { record, idempotencyKeys };
   }
 
-  /** Waits for a free slot, then starts the unit without awaiting it. */
+  /** Waits for free slots, then starts the unit without awaiting it. */
   async #launch(unit: readonly Item[]): Promise<void> {
-    await this.#slots.acquire();
+    const slots = this.#options.auto === undefined ? 1 : Math.min(unit.length, BATCH_WEIGHT);
+    for (let i = 0; i < slots; i++) await this.#slots.acquire();
     const keys = this.#options.inOrder === true ? unit.map(({ record }) => nameOf(record)) : [];
     const earlier = keys.flatMap((key) => this.#lastOfKey.get(key) ?? []);
     const settled =
@@ -169,7 +196,7 @@ export class Importer {
     const running = settled.finally(() => {
       for (const key of keys) if (this.#lastOfKey.get(key) === running) this.#lastOfKey.delete(key);
       this.#running.delete(running);
-      this.#slots.release();
+      for (let i = 0; i < slots; i++) this.#slots.release();
     });
     this.#running.add(running);
     for (const key of keys) {

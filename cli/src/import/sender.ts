@@ -7,6 +7,7 @@ import {
 } from '@circlet/client/index.ts';
 import { withOutcome } from '@circlet/client/errors.ts';
 import { SIBLING_ROUNDS_MAX } from '../support/client-results.ts';
+import type { AutoBatching } from './auto-batching.ts';
 import { replacingKey } from './idempotency.ts';
 import { BatchReader } from './reads.ts';
 import { hasExpiry, type ImportRecord, type Put, putsOf } from './read/record.ts';
@@ -36,6 +37,7 @@ export interface SenderOptions {
   /** What to do with a key that has other values: add a sibling, leave it alone, or replace them. */
   readonly mode: 'add' | 'ifAbsent' | 'replace';
   readonly isBatched: boolean;
+  readonly auto?: AutoBatching | undefined;
   readonly quorum: CallOptions;
   readonly target: TargetBucket;
 }
@@ -73,7 +75,7 @@ export class Sender {
     this.#client = client;
     this.#options = options;
     this.#reads = new BatchReader(client, options.bucket, options.isBatched ? 4 : 1);
-    this.#writes = new BatchWriter(client, options.bucket, options.quorum);
+    this.#writes = new BatchWriter(client, options.bucket, options.quorum, options.auto);
   }
 
   readonly send: Send = async (items) => {
@@ -166,7 +168,7 @@ export class Sender {
     const { mode, isBatched } = this.#options;
     const writes = jobs.filter(isOpen).flatMap(writesOf);
     // A later run skips a key that has a value, so an interruption must not part the siblings of a record.
-    if (isBatched || mode === 'ifAbsent') await this.#put(writes);
+    if (isBatched || jobs.length > 1 || mode === 'ifAbsent') await this.#put(writes);
     else for (const write of writes) if (isOpen(write.job)) await this.#put([write]);
   }
 

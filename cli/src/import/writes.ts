@@ -2,6 +2,7 @@ import { asCircletError } from '@circlet/client/errors.ts';
 import { type CallOptions, CircletError, type RawClient, type WriteResult } from '@circlet/client/index.ts';
 import { BATCH_OPERATIONS_MAX } from '@circlet/client/limits.ts';
 import { putBatch } from '../support/put-batch.ts';
+import type { AutoBatching } from './auto-batching.ts';
 import { operationBytes, OPERATIONS_BYTES_MAX } from './batches.ts';
 import type { Put } from './read/record.ts';
 
@@ -19,13 +20,15 @@ export class BatchWriter {
   readonly #client: RawClient;
   readonly #bucket: string;
   readonly #quorum: CallOptions;
+  readonly #auto: AutoBatching | undefined;
   /** The size of the smallest batch that got a 413. A proxy may allow less than a coordinator does. */
   #refusedBytes = OPERATIONS_BYTES_MAX + 1;
 
-  constructor(client: RawClient, bucket: string, quorum: CallOptions) {
+  constructor(client: RawClient, bucket: string, quorum: CallOptions, auto?: AutoBatching) {
     this.#client = client;
     this.#bucket = bucket;
     this.#quorum = quorum;
+    this.#auto = auto;
   }
 
   async one({ key, put, idempotencyKey, context }: Write): Promise<Written> {
@@ -42,7 +45,11 @@ export class BatchWriter {
     if (writes.length === 1) return [await this.one(first)];
     const bucket = this.#bucket;
     const bytes = writes.reduce((sum, write) => sum + bytesOf(bucket, write), 0);
-    if (bytes < this.#refusedBytes && writes.length <= BATCH_OPERATIONS_MAX) {
+    if (
+      this.#auto?.isRefused !== true &&
+      bytes < this.#refusedBytes &&
+      writes.length <= BATCH_OPERATIONS_MAX
+    ) {
       const puts = writes.map(({ key, put, idempotencyKey, context }) => {
         const { value, contentType, meta, ttlSeconds } = put;
 
@@ -50,8 +57,16 @@ export class BatchWriter {
       });
       const results = await orError(putBatch(this.#client, puts, this.#quorum));
       if (!(results instanceof CircletError)) return results;
-      if (results.status !== 413) return writes.map(() => results);
-      this.#refusedBytes = Math.min(this.#refusedBytes, bytes);
+      if (results.status === 413) this.#refusedBytes = Math.min(this.#refusedBytes, bytes);
+      else if (this.#auto === undefined || results.retryable) return writes.map(() => results);
+      else {
+        const alone = await this.one(first);
+        // A wrong token or option is not due to the batch.
+        if (alone instanceof CircletError && alone.status === results.status && alone.code === results.code)
+          return writes.map(() => alone);
+        this.#auto.isRefused = true;
+        return [alone, ...(await this.all(writes.slice(1)))];
+      }
     }
     // The halves go one after the other, to stay within --concurrency.
     const half = Math.ceil(writes.length / 2);

@@ -14,14 +14,14 @@ export interface Patience {
 
 /** Reads the pages of one command, and retries a failed or incomplete page for the time of `--retry-for`. */
 export class PageReader {
-  readonly #client: RawClient;
+  readonly #client: Pick<RawClient, 'keyPage'>;
   readonly #patience: Patience;
   #hasReadPage = false;
   /** Once the result is incomplete, a wait for each further page and bucket could not mend it. */
   #hasGivenUp = false;
   #hasWarned = false;
 
-  constructor(client: RawClient, patience: Patience) {
+  constructor(client: Pick<RawClient, 'keyPage'>, patience: Patience) {
     this.#client = client;
     this.#patience = patience;
   }
