@@ -77,8 +77,8 @@ func (b batchedWrites) run(ctx context.Context, keys []string) []error {
 
 // enter passes the gates of a single call. It does not wait, because the caller holds those of other keys.
 func (b batchedWrites) enter(key string) (leave func(), ok bool) {
-	// A single call refuses these names, and so must this.
-	if isReserved(b.bucket) || isReserved(key) || (keyName{b.bucket, key}).validate() != nil {
+	// JSON would turn a name that is not UTF-8 into another name.
+	if (keyName{b.bucket, key}).validate() != nil {
 		return nil, false
 	}
 	path := request{route: b.kind, names: []string{b.bucket, key}}.path()

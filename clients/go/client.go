@@ -16,7 +16,6 @@ import (
 	"net/http/httptrace"
 	"net/url"
 	"os"
-	"slices"
 	"strconv"
 	"strings"
 	"sync/atomic"
@@ -163,9 +162,6 @@ func (r request) path() string {
 	return cmp.Or(r.target, path.String())
 }
 
-// isReserved reports whether a path cannot hold the name.
-func isReserved(name string) bool { return name == "" || name == "." || name == ".." }
-
 // withJSON gives the request a body with one member.
 func (r request) withJSON(name string, value any) request {
 	contentType, body, err := encode(map[string]any{name: value})
@@ -182,8 +178,10 @@ type response struct {
 
 // attempt sends a request once. A transient error, also from read, moves the client to the next URL.
 func (c *Client) attempt(ctx context.Context, r request, read func(*http.Response) error) (err error) {
-	if slices.ContainsFunc(r.names, isReserved) {
-		return &Error{Code: "invalid_key", Detail: `A key or bucket name must not be "", "." or "..".`}
+	for _, name := range r.names {
+		if name == "" || name == "." || name == ".." {
+			return &Error{Code: "invalid_key", Detail: `A key or bucket name must not be "", "." or "..".`}
+		}
 	}
 	current := c.current.Load()
 	defer func() {
