@@ -2,6 +2,7 @@ import { beforeEach, describe, expect, it, vi } from 'vitest';
 import { all, failureOf, range } from '../testing/helpers.ts';
 import {
   type BatchError,
+  type Circlet,
   type ConnectOptions,
   connect,
   TransportError,
@@ -353,6 +354,8 @@ describe('locks', () => {
 describe('calls for many keys', () => {
   const names = range(5 * 256).map(String);
   const entries = names.map((name) => [name, 1] as const);
+  const handleOf = (client: Circlet, kind: 'bucket' | 'atomic') =>
+    kind === 'bucket' ? client.bucket('b') : client.atomic('b');
 
   /** Takes 100 ms for a request. Every key has the value 1. */
   const slow: Script = ({ path, body }) => {
@@ -372,7 +375,7 @@ describe('calls for many keys', () => {
     ['atomic', 'setMany', 850],
     ['atomic', 'deleteMany', 250],
   ] as const)('each part of %s().%s has the whole deadline', async (kind, call, deadlineMs) => {
-    const keys = clientOf([slow], { deadlineMs }).client[kind]('b');
+    const keys = handleOf(clientOf([slow], { deadlineMs }).client, kind);
     const { ms } = await timed<unknown>(call === 'setMany' ? keys.setMany(entries) : keys[call](names));
     expect(ms).toBeGreaterThan(deadlineMs);
   });
@@ -381,7 +384,7 @@ describe('calls for many keys', () => {
     'an outage ends %s().setMany after one deadline, and later parts are not sent',
     async (kind) => {
       const { client, sent } = clientOf([frozen], { deadlineMs: 300 });
-      const { result, ms } = await timed(failureOf(client[kind]('b').setMany(entries)));
+      const { result, ms } = await timed(failureOf(handleOf(client, kind).setMany(entries)));
       expect(ms).toBe(300);
       expect(sent.length).toBeLessThan(256);
       expect((result as BatchError).errors.get('1279')).toMatchObject({
