@@ -34,7 +34,7 @@ const operationSchema = z.object({
     .object({ name: z.string(), attempt: z.int(), operation: z.int() })
     .optional()
     .describe(
-      'In a transaction: `prepare`, `commit`, `abort`, `apply` or `drop`, with the indexes of its attempt and its operation.',
+      'In a transaction: `prepare`, `commit`, `abort`, `apply` or `drop`, or `joint` for all at once, with the indexes of its attempt and its operation.',
     ),
   epoch: z.int().describe('The epoch of the topology.'),
   vnode: z.int(),

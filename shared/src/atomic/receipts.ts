@@ -28,7 +28,13 @@ export interface Receipt {
   readonly counter: number | undefined;
 }
 
-const REFUSALS = [undefined, 'precondition_failed', 'wrong_type', 'out_of_range', 'value_too_large'] as const;
+export const REFUSALS = [
+  undefined,
+  'precondition_failed',
+  'wrong_type',
+  'out_of_range',
+  'value_too_large',
+] as const;
 export type Refusal = NonNullable<(typeof REFUSALS)[number]>;
 
 export const WRITER_BYTES = 8;

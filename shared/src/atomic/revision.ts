@@ -47,3 +47,7 @@ export function revisionNumber({ epoch, count }: Revision): bigint {
 export function revisionOfNumber(number: bigint): Revision {
   return { epoch: Number(number >> 40n), count: Number(BigInt.asUintN(40, number)) };
 }
+
+export function higherRevision(a: Revision, b: Revision): Revision {
+  return revisionNumber(a) > revisionNumber(b) ? a : b;
+}

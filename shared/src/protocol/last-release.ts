@@ -4,11 +4,21 @@ import type { MessageOf } from './message.ts';
  * A cluster upgrades pod by pod from the last release, 0.7.0, and from no earlier one.
  *
  * That release still serves the ones before it, so it asks each process what it can do. It refuses transactions beside a
- * node that states nothing, and takes slower paths. This file has what it must hear. Nothing else here depends on it.
+ * node that states nothing, and takes slower paths. This file has what it must hear, and what it must not be sent.
  */
 
 /** A coordinator states all nine in its heartbeats, and a node in its acks. */
 export const ALL_CAPABILITIES = 0b1_1111_1111;
+
+/**
+ * 0.7.0 cannot read a staged intent. A coordinator that can adds this bit, and so does a node, while it knows of no
+ * coordinator without it.
+ */
+export const JOINT_COMMITS = 1 << 9;
+
+export function commitsJointly(stated: { readonly capabilities?: number | undefined } | undefined): boolean {
+  return ((stated?.capabilities ?? 0) & JOINT_COMMITS) !== 0;
+}
 
 /** In a `releaseResponse`: every coordinator can follow a change of N, and a removal. */
 export const FOLLOWS_CHANGES = {
@@ -23,7 +33,7 @@ export const TAKES_MANY = { takesMany: true } as const;
 export const READS_IN_SLICES = { readsInSlices: true } as const;
 
 export function coordinatorHeartbeat(sentMs: number): MessageOf<'heartbeat'> {
-  return { kind: 'heartbeat', id: 0, sentMs, capabilities: ALL_CAPABILITIES };
+  return { kind: 'heartbeat', id: 0, sentMs, capabilities: ALL_CAPABILITIES | JOINT_COMMITS };
 }
 
 export const isBeforeLastRelease = (version: string): boolean => /^0\.[1-6]\./.test(version);

@@ -25,6 +25,8 @@ const PUBLIC_NAMES: Partial<Record<MessageKind, string>> = {
   reapReport: 'reapTold',
   proposeTtl: 'propose',
   proposeStep: 'propose',
+  proposeAll: 'propose',
+  voteAll: 'vote',
 };
 
 /** Returns the name of a message in log events and spans. */

@@ -51,6 +51,7 @@ function resultOfStep(value: RegisterValue, request: Propose, occasion: StepOcca
   if (step.kind === 'prepare') return prepare(value, request, step, occasion);
   if (step.kind === 'commit') return commit(value, request, step, occasion);
   if (step.kind === 'abort') return abort(value, request, step, occasion);
+  if (step.kind === 'inspect') return { verdict: 'read', value };
   // A delayed apply or drop may find the intent of a later transaction. It would apply one that has not committed, or drop
   // a part of one that has (rule 49).
   if (value.intent?.mark !== step.mark) return { verdict: 'gone', value };

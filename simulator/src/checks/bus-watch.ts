@@ -10,6 +10,7 @@ export const REPLIES: readonly MessageKind[] = [
   'readReply',
   'proposeReply',
   'stepReply',
+  'proposeAllReply',
   'voteReply',
 ];
 

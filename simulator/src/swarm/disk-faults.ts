@@ -204,7 +204,7 @@ export class DiskFaults {
       return true;
     };
     this.world.tap(
-      { from: pod, kind: ['readReply', 'proposeReply', 'stepReply', 'voteReply'], where },
+      { from: pod, kind: ['readReply', 'proposeReply', 'stepReply', 'proposeAllReply', 'voteReply'], where },
       'watch',
     );
   }

@@ -85,6 +85,7 @@ export interface Shape {
   /** Small in seeds that test full hint holders. */
   readonly hintKeysMax: number;
   readonly hintBytesMax: number;
+  readonly commitsJointly?: boolean;
   /**
    * Anti-entropy settings. Some runs have none, so that it cannot mask bugs in read repair and hinted
    * handoff.

@@ -190,19 +190,34 @@ class Run {
     observe(
       {
         from: world.coordinators,
-        kind: ['lead', 'merge', 'read', 'propose', 'proposeTtl', 'proposeStep', 'vote'],
+        kind: [
+          'lead',
+          'merge',
+          'read',
+          'propose',
+          'proposeTtl',
+          'proposeStep',
+          'vote',
+          'proposeAll',
+          'voteAll',
+        ],
       },
       (message, frame) => bus.fromCoordinator(message, frame),
     );
     observe({ to: world.coordinators, kind: REPLIES }, (message, frame) => bus.toCoordinator(message, frame));
     if (this.atomicKeys.length > 0) {
       const voters = new Voters(watch, (invariant, what) => this.blame(invariant, what));
-      observe({ kind: ['propose', 'proposeTtl', 'proposeStep', 'vote'] }, (message, frame) =>
-        voters.fromCoordinator(message, frame, world.nowMs),
+      observe(
+        { kind: ['propose', 'proposeTtl', 'proposeStep', 'vote', 'proposeAll', 'voteAll'] },
+        (message, frame) => voters.fromCoordinator(message, frame, world.nowMs),
       );
-      observe({ kind: ['proposeReply', 'stepReply', 'earlyState', 'voteReply'] }, (message, frame) =>
-        voters.toCoordinator(message, frame),
+      observe(
+        { kind: ['proposeReply', 'stepReply', 'proposeAllReply', 'earlyState', 'voteReply'] },
+        (message, frame) => voters.toCoordinator(message, frame),
       );
+      observe({ kind: 'voteAll' }, (message) => {
+        if (message.kind === 'voteAll') this.atomicClients?.calls.count(`joint commit ${message.verdict}`);
+      });
       observe({ kind: 'earlyState' }, () => this.atomicClients?.calls.count('early state'));
     }
     if (shape.watchers !== undefined) {

@@ -31,6 +31,8 @@ export interface WorldOptions {
   readonly siblingsMax?: number;
   /** How long the receipts of atomic keys are kept. Default ten minutes. */
   readonly receiptMs?: number;
+  /** Whether transactions may commit jointly (rule 63). Default true. */
+  readonly commitsJointly?: boolean | undefined;
   /** A scan ends once it has passed over so many deleted entries, as on RocksDB. By default there is no limit. */
   readonly deletesPerScan?: number;
   /** The most keys in a storage node's journal of changes, and in a page of the scan that replaces it. */

@@ -106,7 +106,7 @@ export class World {
       options,
       zoneOf: (pod) => this.zoneOf(pod),
       onLog: (pod, notice) => this.onLog(pod, notice),
-      onResponse: (call, response) => this.onResponse(call, response),
+      onResponse: (call, response, ring) => this.onResponse(call, response, ring),
     };
     for (const name of this.storage) this.addStorage(name, name);
     for (const name of this.coordinators) this.addCoordinator(name);
@@ -251,7 +251,7 @@ export class World {
     };
   }
 
-  private onResponse(id: number, response: CoordinatorResponse): void {
+  private onResponse(id: number, response: CoordinatorResponse, ring: Ring | undefined): void {
     if (response.kind === 'waited') return;
     if (response.kind === 'watchBatch' || response.kind === 'watchEnded') {
       const onResponse = must(this.pulls.get(id), 'a pull gets one response');
@@ -296,7 +296,7 @@ export class World {
     if (call.isDone) throw new Error(`call ${id} got two responses`);
     this.calls.delete(id);
     this.trace.add(this.nowMs, `answer ${id} ${response.kind}`);
-    call.end(response, this.nowMs, this.coordinator(call.coordinator).ring);
+    call.end(response, this.nowMs, ring);
   }
 
   // ---- pods ----

@@ -46,7 +46,9 @@ export const FORMAT = 2;
 export const FORMAT_WITH_INTENTS = 3;
 /** Likewise, with a row that a group of transactions holds. */
 export const FORMAT_WITH_HOLDS = 4;
-const FORMATS = [FORMAT, FORMAT_WITH_INTENTS, FORMAT_WITH_HOLDS] as const;
+/** Likewise, with a row that has the staged intent of a joint commit. */
+export const FORMAT_WITH_STAGED = 5;
+const FORMATS = [FORMAT, FORMAT_WITH_INTENTS, FORMAT_WITH_HOLDS, FORMAT_WITH_STAGED] as const;
 export const HEADER_BYTES = 8;
 export const MANIFEST_FILE = 'backup.json';
 export const ROWS_FILE = 'rows';

@@ -8,6 +8,7 @@ import {
   FORMAT,
   FORMAT_WITH_HOLDS,
   FORMAT_WITH_INTENTS,
+  FORMAT_WITH_STAGED,
   HEADER_BYTES,
   type Manifest,
   MANIFEST_FILE,
@@ -42,7 +43,7 @@ export async function writeBackup(options: BackupOptions): Promise<Manifest> {
   const { repository, folder, begun, origin, store, signal, progress } = options;
   const copied = { rows: 0, hints: 0, damaged: 0, bytes: 0 };
   let partOf: Manifest['partOf'];
-  const found = { intent: false, hold: false, transactions: false };
+  const found = { intent: false, hold: false, staged: false, transactions: false };
 
   function readNext(pieces: Generator<Piece, void>): Piece | undefined {
     try {
@@ -65,6 +66,7 @@ export async function writeBackup(options: BackupOptions): Promise<Manifest> {
       needsSlice = piece.isLastOfSlice;
       found.intent ||= piece.hasIntent;
       found.hold ||= piece.hasHold;
+      found.staged ||= piece.hasStaged;
       found.transactions ||= piece.intendsWrite;
       copied[piece.table] += piece.entries;
       copied.damaged += piece.damaged;
@@ -80,7 +82,7 @@ export async function writeBackup(options: BackupOptions): Promise<Manifest> {
   await repository.write(`${folder}/${ROWS_FILE}`, rows(), signal);
   const times = { begun: begun.toISOString(), done: new Date().toISOString() };
   const manifest: Manifest = {
-    format: found.hold ? FORMAT_WITH_HOLDS : found.intent ? FORMAT_WITH_INTENTS : FORMAT,
+    format: formatOf(found),
     ...origin,
     disk: store.disk,
     ...times,
@@ -94,6 +96,13 @@ export async function writeBackup(options: BackupOptions): Promise<Manifest> {
     signal,
   );
   return manifest;
+}
+
+/** Returns the lowest format that holds these rows, so that an earlier release restores every backup that it can read. */
+function formatOf(found: Readonly<Record<'intent' | 'hold' | 'staged', boolean>>): Manifest['format'] {
+  if (found.staged) return FORMAT_WITH_STAGED;
+  if (found.hold) return FORMAT_WITH_HOLDS;
+  return found.intent ? FORMAT_WITH_INTENTS : FORMAT;
 }
 
 function headerOf(piece: Uint8Array): Buffer {

@@ -1,7 +1,11 @@
 import { encodeTopology, NO_TOPOLOGY } from '@circlet/shared/ring/topology.ts';
 import { NO_BACKUPS } from '@circlet/shared/protocol/operator-node/backup.ts';
 import type { Message } from '@circlet/shared/protocol/message.ts';
-import { ALL_CAPABILITIES, coordinatorHeartbeat } from '@circlet/shared/protocol/last-release.ts';
+import {
+  ALL_CAPABILITIES,
+  coordinatorHeartbeat,
+  JOINT_COMMITS,
+} from '@circlet/shared/protocol/last-release.ts';
 import { describe, expect, it } from 'vitest';
 import { MemoryStore } from './store/memory-store.ts';
 import { Net, type Pod, readyNet, ring, storeWith } from '../../testing/pods.ts';
@@ -186,7 +190,7 @@ describe('heartbeats', () => {
       kind: 'heartbeatAck',
       ready: true,
       canCommit: true,
-      capabilities: ALL_CAPABILITIES,
+      capabilities: ALL_CAPABILITIES | JOINT_COMMITS,
       monoMs: 3000,
       wallMs: 1_700_000_003_000,
     });

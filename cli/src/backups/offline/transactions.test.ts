@@ -1,5 +1,6 @@
 import { join } from 'node:path';
 import { encodeBody } from '@circlet/coordinator/core/request/body.ts';
+import { must } from '@circlet/shared/assert.ts';
 import { atomicKey } from '@circlet/shared/atomic/key.ts';
 import { encodeValue, registerOf, valueOf } from '@circlet/shared/atomic/register.ts';
 import { emptyState } from '@circlet/shared/causality/key-state.ts';
@@ -112,6 +113,34 @@ test.each([
     expect(JSON.parse(stdout.toString())).toMatchObject({ atomicKey: 'k', value: values[i] });
   }
 });
+
+// @rule 64
+test.each([
+  ['staged', ['user', 'login'], true, 9],
+  ['been applied and overwritten', ['user', 'old'], false, 1],
+  ['never seen it', ['old', 'old'], false, 9],
+])(
+  'if the other key of a joint commit has %s, an export from a backup has the values %j',
+  async (_, values, isStaged, counter) => {
+    const { actor } = must(stateWith(1).siblings[0]?.dots[0], 'a sibling has a dot');
+    const parts = [
+      { key: keyIn('users'), mark: hold.mark, proof: { actor, counter: 9 } },
+      { key: keyIn('logins'), mark: other.mark, proof: { actor, counter } },
+    ];
+    const intents = {
+      users: { ...hold, parts, updates: [updateOf(hold.mark, 'user')] },
+      logins: isStaged
+        ? { ...hold, mark: other.mark, parts, updates: [updateOf(other.mark, 'login')] }
+        : undefined,
+    };
+    const { path, format } = await backUp(intents, 'whole');
+    expect(format).toBe(5);
+    for (const [i, bucket] of Object.keys(intents).entries()) {
+      const { stdout } = await callCli(['export', bucket, '--from-backup', path]);
+      expect(JSON.parse(stdout.toString())).toMatchObject({ atomicKey: 'k', value: values[i] });
+    }
+  },
+);
 
 test('a backup with the hold of a group has format 4', async () => {
   expect(await backUp({ users: pending, logins: hold }, 'whole')).toMatchObject({ format: 4 });

@@ -1,6 +1,6 @@
 /**
- * Remembers the keys that an owner other than the preferred one leads, as happens after a failover. A wrong
- * or missing entry costs one redirect.
+ * Remembers the keys that an owner other than the preferred one leads, as happens after a failover or a joint
+ * commit. A wrong or missing entry costs one redirect.
  */
 export class KnownLeads {
   /** By the ring prefix of the key, oldest first. */

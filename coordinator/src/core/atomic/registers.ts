@@ -4,7 +4,7 @@ import type { KeyState } from '@circlet/shared/causality/key-state.ts';
 import { DecodeError } from '@circlet/shared/codec/bytes.ts';
 import type { ProposeReply } from '@circlet/shared/protocol/coordinator-node/atomic.ts';
 import type { FullKey } from '@circlet/shared/ring/key.ts';
-import { positionOf, vnodeOf } from '@circlet/shared/ring/position.ts';
+import { positionOf, prefixOf, vnodeOf } from '@circlet/shared/ring/position.ts';
 import type { Outcome } from '../client.ts';
 import { Failed, type Flow } from '../flow/flow.ts';
 import type { ActiveRequests } from '../request/active-requests.ts';
@@ -65,6 +65,14 @@ export class Registers {
       yield* must(waitForIntent, 'only a write is suspended by an intent')(decode(blocked, false));
     });
     return decode(reply, isReplay);
+  }
+
+  /** Notes that a joint commit has made `lead` the key's lead, so that the key's next operation needs no redirect. */
+  learnLead(key: FullKey, lead: string): void {
+    const { ring } = this.operations;
+    const position = positionOf(key);
+    const { lead: preferred } = this.operations.preferences(vnodeOf(position, ring.vnodes));
+    this.consensusEnv.knownLeads.learn(prefixOf(position), ring.topology.epoch, lead, preferred);
   }
 
   /** Fails the request, and not the process, if what a node has sent cannot be decoded. */

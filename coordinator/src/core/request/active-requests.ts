@@ -237,7 +237,8 @@ export class ActiveRequests {
   recordResult(request: Origin, operation: Operation, subject: OperationSubject, result: ResultCode): void {
     this.operations.settle(operation, result);
     if (request === 'internal') return;
-    const isFailed = result !== 'met' && result !== 'degraded' && result !== 'oversize';
+    const isFailed =
+      result !== 'met' && result !== 'degraded' && result !== 'oversize' && result !== 'declined';
     if (!isFailed && request.isExplained !== true) return;
     // Unless it is explained, a request reports only the failure that has ended it.
     const before = request.isExplained === true ? (this.reports.get(request.id) ?? []) : [];

@@ -39,7 +39,8 @@ export interface OperationReport {
 
 /** Which step of a transaction an operation is. Attempts, and the operations of the request, count from 0. */
 export interface StepLabel {
-  readonly name: TransactionStep['kind'];
+  /** `joint` stands for all steps at once (rule 63). */
+  readonly name: TransactionStep['kind'] | 'joint';
   readonly attempt: number;
   readonly operation: number;
 }
@@ -82,9 +83,9 @@ export interface OperationSubject {
 
 /**
  * `degraded`: the read returned a value although a default R was not met. `oversize`: the read restarts once
- * memory for its row is reserved.
+ * memory for its row is reserved. `declined`: a joint commit has left its transaction to other steps.
  */
-export type ResultCode = 'met' | 'degraded' | 'oversize' | Failure['code'];
+export type ResultCode = 'met' | 'degraded' | 'oversize' | 'declined' | Failure['code'];
 
 /** A trace event of an operation in progress. */
 export type OperationEvent =

@@ -1,6 +1,6 @@
 import { assert, must } from '@circlet/shared/assert.ts';
 import type { RegisterValue } from '@circlet/shared/atomic/register.ts';
-import { type Revision, revisionNumber } from '@circlet/shared/atomic/revision.ts';
+import { higherRevision } from '@circlet/shared/atomic/revision.ts';
 import { DecodeError } from '@circlet/shared/codec/bytes.ts';
 import type {
   OperationRefusal,
@@ -188,7 +188,7 @@ export class Attempt {
     const { id, primary } = this;
     const writes = this.values.flatMap(({ intent }) => intent?.write ?? []);
     const commit = {
-      revision: writes.map(({ revision }) => revision).reduce(higher),
+      revision: writes.map(({ revision }) => revision).reduce(higherRevision),
       others: this.heldBesidesPrimary,
     };
     const counters = writes.flatMap(({ counter }) => counter ?? []);
@@ -272,8 +272,4 @@ function requireIntent(value: RegisterValue, { kind }: TransactionOperation['act
   if (intent === undefined || (kind !== 'check' && intent.write === undefined))
     throw new DecodeError('a prepared key without its intent');
   return value;
-}
-
-function higher(a: Revision, b: Revision): Revision {
-  return revisionNumber(a) > revisionNumber(b) ? a : b;
 }

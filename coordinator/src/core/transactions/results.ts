@@ -107,7 +107,7 @@ export function refused(refusal: OperationRefusal, atPrimary: Voted): Transactio
   return atPrimary.reply.receipt.length === 0 ? result : { ...result, isFinal: true };
 }
 
-function failureOf({ verdict: code, detail, tag }: OperationRefusal): AtomicFailure {
+export function failureOf({ verdict: code, detail, tag }: OperationRefusal): AtomicFailure {
   if (code === 'precondition_failed') return { code, etag: tag === undefined ? undefined : etagOfTag(tag) };
   return code === 'value_too_large' ? { code, bytes: detail } : { code, index: detail };
 }

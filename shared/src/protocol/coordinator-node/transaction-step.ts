@@ -11,7 +11,7 @@ import { TRANSACTION_KEYS_MAX } from '../../transaction/limits.ts';
 import { FULL_KEY_BYTES_MAX } from '../limits.ts';
 
 /** Why one operation has refused its transaction. */
-const refusal = struct({
+export const operationRefusal = struct({
   /** The operation's position in the transaction. */
   index: varint,
   verdict: word('precondition_failed', 'wrong_type', 'out_of_range', 'value_too_large'),
@@ -43,9 +43,11 @@ export const transactionStep = union({
     commit: commitSchema,
     counters: list(counterSchema, TRANSACTION_KEYS_MAX),
   }),
-  abort: struct({ id: markSchema, refusal: optional(refusal) }),
+  abort: struct({ id: markSchema, refusal: optional(operationRefusal) }),
   apply: struct({ mark: markSchema, revision: revisionSchema }),
   drop: struct({ mark: markSchema }),
+  /** A get on which the settler of a joint commit will act, so that a backup's cut must treat it as a step (rule 64). */
+  inspect: struct({}),
 });
 
 /** Asks a lead to keep younger transactions from the key for `forMs`, because the sender will try again (rule 54). */
@@ -53,5 +55,5 @@ export const turn = struct({ sinceMs: varint, forMs: varint });
 
 export type TransactionStep = Infer<typeof transactionStep>;
 export type StepOf<Kind extends TransactionStep['kind']> = Extract<TransactionStep, { readonly kind: Kind }>;
-export type OperationRefusal = Infer<typeof refusal>;
+export type OperationRefusal = Infer<typeof operationRefusal>;
 export type Turn = Infer<typeof turn>;

@@ -2,7 +2,7 @@ import { compareBallots } from '@circlet/shared/atomic/ballot.ts';
 import { registerOf } from '@circlet/shared/atomic/register.ts';
 import type { KeyState } from '@circlet/shared/causality/key-state.ts';
 import { decodeState } from '@circlet/shared/causality/state-codec.ts';
-import type { Message } from '@circlet/shared/protocol/message.ts';
+import { isReplicaRequest, keysOf, type Message } from '@circlet/shared/protocol/message.ts';
 import { PairMap } from '../../world/pair-map.ts';
 import type { Frame } from '../../world/tap.ts';
 import type { Blame } from '../key-ledger.ts';
@@ -22,8 +22,8 @@ interface Request {
 export class Voters {
   private readonly watch: ReplicaWatch;
   private readonly blame: Blame;
-  /** By coordinator boot and request id. */
-  private readonly requests = new PairMap<string | undefined, number, Request>();
+  /** By coordinator boot and request id, one for each key. */
+  private readonly requests = new PairMap<string | undefined, number, readonly Request[]>();
 
   constructor(watch: ReplicaWatch, blame: Blame) {
     this.watch = watch;
@@ -31,29 +31,30 @@ export class Voters {
   }
 
   fromCoordinator(message: Message, { to, header }: Frame, nowMs: number): void {
-    if (
-      message.kind !== 'propose' &&
-      message.kind !== 'proposeTtl' &&
-      message.kind !== 'proposeStep' &&
-      message.kind !== 'vote'
-    )
-      return;
-    const { key, id } = message;
-    const promised = this.topOf(this.watch.copies.rowOf(to, key)?.state);
-    const proposed = message.kind === 'vote' ? this.topOf(decodeState(message.state)) : undefined;
-    const isOutbid =
-      promised !== undefined && proposed !== undefined && compareBallots(promised, proposed) > 0;
-    this.requests.set(header.boot, id, { key, sentMs: nowMs, isOutbid });
+    // The lead of a joint commit stores the applied states whatever it has promised, and its reply counts for nothing.
+    if (!isReplicaRequest(message) || (message.kind === 'voteAll' && message.verdict === 'committed')) return;
+    const votes = message.kind === 'voteAll' ? message.entries : message.kind === 'vote' ? [message] : [];
+    const requests = keysOf(message).map((key, i) => {
+      const promised = this.topOf(this.watch.copies.rowOf(to, key)?.state);
+      const proposed = this.topOf(votes[i] && decodeState(votes[i].state));
+      const isOutbid =
+        promised !== undefined && proposed !== undefined && compareBallots(promised, proposed) > 0;
+      return { key, sentMs: nowMs, isOutbid };
+    });
+    this.requests.set(header.boot, message.id, requests);
   }
 
   toCoordinator(message: Message, { from, header }: Frame): void {
-    const request = 'id' in message ? this.requests.get(header.toBoot, message.id) : undefined;
-    if (request === undefined || !('id' in message)) return;
-    if (message.kind === 'earlyState')
-      this.watch.atomic.onEarlyState(request.key, decodeState(message.state));
-    if (!isVote(message)) return;
-    this.requests.delete(header.toBoot, message.id);
-    const { key, sentMs, isOutbid } = request;
+    if (!('id' in message)) return;
+    for (const request of this.requests.get(header.toBoot, message.id) ?? []) {
+      if (message.kind === 'earlyState')
+        this.watch.atomic.onEarlyState(request.key, decodeState(message.state));
+      if (isVote(message)) this.checkVote(from, request);
+    }
+    if (isVote(message)) this.requests.delete(header.toBoot, message.id);
+  }
+
+  private checkVote(from: string, { key, sentMs, isOutbid }: Request): void {
     if (this.watch.corruptRows.isSuspectSince(from, key, sentMs))
       this.blame('I16', `${from} voted on an atomic key whose row is suspect`);
     if (isOutbid && !this.watch.losses.hasLossSince(key, sentMs))
@@ -68,6 +69,7 @@ export class Voters {
 /** Returns whether a reply counts towards a majority. A lead's reply is its own vote. */
 export function isVote(message: Message): boolean {
   if (message.kind === 'voteReply') return message.verdict === 'granted';
+  if (message.kind === 'proposeAllReply') return message.verdict !== 'declined';
   return message.kind === 'proposeReply' || message.kind === 'stepReply';
 }
 

@@ -30,8 +30,9 @@ export class TransactionStory {
   private readonly atomic: AtomicCalls;
   private readonly keys = new Map<string, FullKey>();
 
+  /** Most scenarios name the steps of a two-phase commit, so joint commits are off by default. */
   constructor(options: Partial<WorldOptions> = {}) {
-    this.atomic = new AtomicCalls(options);
+    this.atomic = new AtomicCalls({ commitsJointly: false, ...options });
     this.story = this.atomic.story;
     this.world = this.atomic.world;
   }

@@ -41,13 +41,16 @@ export class CoordinatorPod extends Pod {
           zone: this.env.zoneOf(this.name),
           admission: new Admission(options),
           smallBytesMax: options.smallBytesMax,
+          commitsJointly: options.commitsJointly,
           siblingsMax: options.siblingsMax ?? SIBLINGS_DEFAULT_MAX,
         });
         return core === undefined ? this.machine : metered(this.machine, process, core);
       },
       respond: (id, response) => {
-        if (core === undefined) onResponse(id, response);
-        else time.after(process.busyForMs, () => onResponse(id, response));
+        // The coordinator may have crashed by the time that a delayed response arrives.
+        const ring = this.machine?.clusterState.ring;
+        if (core === undefined) onResponse(id, response, ring);
+        else time.after(process.busyForMs, () => onResponse(id, response, ring));
       },
       // A coordinator commits nothing, but can still crash before sending the output of a commit group.
       transaction: {

@@ -1,5 +1,6 @@
 import type { CoordinatorResponse } from '@circlet/coordinator/core/responses.ts';
 import type { SipKey } from '@circlet/shared/hash/siphash.ts';
+import type { Ring } from '@circlet/shared/ring/topology.ts';
 import type { LogEvent } from '@circlet/shared/host/machine.ts';
 import type { Prng } from '@circlet/shared/prng.ts';
 import type { FoundingConfig } from '@circlet/shared/ring/founding.ts';
@@ -19,7 +20,8 @@ export interface PodEnv {
   readonly options: WorldOptions;
   zoneOf(pod: string): string;
   readonly onLog: (pod: string, event: LogEvent) => void;
-  readonly onResponse: (call: number, response: CoordinatorResponse) => void;
+  /** `ring` is the one that the coordinator had when it responded. */
+  readonly onResponse: (call: number, response: CoordinatorResponse, ring: Ring | undefined) => void;
 }
 
 export const CLUSTER = 'sim';

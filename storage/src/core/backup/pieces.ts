@@ -1,6 +1,6 @@
 import { must } from '@circlet/shared/assert.ts';
 import { isAtomicKey } from '@circlet/shared/atomic/key.ts';
-import { hasHold } from '@circlet/shared/atomic/register.ts';
+import { hasHold, isStaged } from '@circlet/shared/atomic/register.ts';
 import { emptyState, idsOf, isEmptyState, merge } from '@circlet/shared/causality/key-state.ts';
 import { DecodeError, Reader, Writer } from '@circlet/shared/codec/bytes.ts';
 import { bytes, type Infer, list, optional, struct, varint, word } from '@circlet/shared/codec/schema.ts';
@@ -36,6 +36,8 @@ export interface Piece {
   readonly hasIntent: boolean;
   /** One of those intents is the hold of a group. */
   readonly hasHold: boolean;
+  /** One of them is staged for a joint commit. */
+  readonly hasStaged: boolean;
   /** One of those intents is not that of a check. */
   readonly intendsWrite: boolean;
   /** The table that the copy has reached. Rows that a snapshot has saved also come between the hints. */
@@ -87,12 +89,14 @@ export function* piecesOf(
     from = undefined;
     const counts = { entries: entries.length, damaged: all.length - found.length };
     const held = entries.filter(({ key, value }) => holdsIntent(key, value));
+    const siblings = held.flatMap(({ value }) => stateOf(decodeRow(value)).siblings);
     return {
       table,
       ...counts,
       suspects: all.filter(needsRepair).map(({ at }) => ({ table, prefix: at.prefix })),
       hasIntent: held.length > 0,
-      hasHold: held.some(({ value }) => stateOf(decodeRow(value)).siblings.some(hasHold)),
+      hasHold: siblings.some(hasHold),
+      hasStaged: siblings.some(isStaged),
       intendsWrite: held.some(({ value }) => rowIntendsWrite(decodeRow(value))),
       scanning,
       isLastOfSlice,

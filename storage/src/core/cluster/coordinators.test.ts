@@ -1,13 +1,14 @@
+import { coordinatorHeartbeat } from '@circlet/shared/protocol/last-release.ts';
 import { expect, it } from 'vitest';
 import { Coordinators } from './coordinators.ts';
 import type { Cycle } from '../effects.ts';
 
 it('a rerouted storage node notifies each coordinator seen in the last ten seconds, once', () => {
   const coordinators = new Coordinators();
-  coordinators.onHeartbeat('old', 0);
-  coordinators.onHeartbeat('gone', 1);
-  coordinators.onHeartbeat('old', 9_000);
-  coordinators.onHeartbeat('new', 11_000);
+  coordinators.onHeartbeat('old', coordinatorHeartbeat(0), 0);
+  coordinators.onHeartbeat('gone', coordinatorHeartbeat(0), 1);
+  coordinators.onHeartbeat('old', coordinatorHeartbeat(0), 9_000);
+  coordinators.onHeartbeat('new', coordinatorHeartbeat(0), 11_000);
   const cycle: Cycle = { now: { monoMs: 11_500, wallMs: 0 }, effects: [] };
   coordinators.announce(cycle, 'rerouted');
   expect(cycle.effects).toEqual(

@@ -1,5 +1,4 @@
-import { isListRequest } from '@circlet/shared/protocol/coordinator-node/listing.ts';
-import { isReplicaRequest, type Message } from '@circlet/shared/protocol/message.ts';
+import { isReplicaRequest, keysOf, type Message } from '@circlet/shared/protocol/message.ts';
 import { positionOf, prefixOf } from '@circlet/shared/ring/position.ts';
 
 /**
@@ -25,8 +24,8 @@ export class Overtaking {
       return !this.busy.has(prefixOf(positionOf(message.key)));
     }
     // A read that passed a write of its key would be stale, and cause a needless read repair.
-    if (isReplicaRequest(message) && !isListRequest(message))
-      this.busy.add(prefixOf(positionOf(message.key)));
+    if (isReplicaRequest(message))
+      for (const key of keysOf(message)) this.busy.add(prefixOf(positionOf(key)));
     else if (message.kind === 'allowance') this.reservedReadId = message.readId;
     else if (message.kind === 'topologyResponse') this.isTopologyWaiting = true;
     return false;

@@ -4,6 +4,7 @@ import { stateOf } from '../store/row.ts';
 import type { SpaceUse, Store } from '../store/store.ts';
 import { rowHasIntent } from '../transactions/intent-rows.ts';
 import type { AtomicMessage } from './atomic-requests.ts';
+import type { JointMessage } from './joint-requests.ts';
 import { isRow, type Replicas } from './replicas.ts';
 
 type Write = MessageOf<'lead'> | MessageOf<'merge'> | AtomicMessage;
@@ -12,8 +13,11 @@ type Write = MessageOf<'lead'> | MessageOf<'merge'> | AtomicMessage;
 const MARK_BYTES = 256;
 
 /** Returns whether the store has room for a coordinator's write. A full node takes no hints. */
-export function hasRoomForWrite(store: Store, replicas: Replicas, write: Write): boolean {
+export function hasRoomForWrite(store: Store, replicas: Replicas, write: Write | JointMessage): boolean {
   if (store.hasRoomFor('values')) return true;
+  if (write.kind === 'proposeAll') return false;
+  // The applied states are smaller than the lead's intents.
+  if (write.kind === 'voteAll') return write.verdict === 'committed' || store.hasRoomFor('copies');
   const { at, isWriteReplica } = replicas.place(write.key);
   if (!isWriteReplica) return false;
   const row = replicas.find('rows', at);
