@@ -1,6 +1,7 @@
 // Joint commits beside the cluster's own work: reap rounds, the cut of a backup, and moves.
 
 import { must } from '@circlet/shared/assert.ts';
+import { isCopy } from '@circlet/shared/protocol/message.ts';
 import { describe, expect, it } from 'vitest';
 import { backedUpContents } from '../../checks/atomic/backed-up.ts';
 import { contentOf } from '../../checks/atomic/stored.ts';
@@ -70,7 +71,7 @@ it.each(['lead', 'voter'] as const)(
     holds.release();
     tx.reach(cut);
 
-    const hidden = tx.hide(late, 'b');
+    const hidden = tx.dropOnly({ to: late, where: (message) => isCopy(message) && tx.names(message, 'b') });
     const call = tx.send('p', BOTH, { timeoutMs: 30_000 });
     world.run(200);
     // A later write would carry the applied value of `a` alone into the late snapshot.
