@@ -146,6 +146,68 @@ describe('between the stage and the vote', () => {
     expect(tx.without(tx.voter, () => tx.read('q', 'a', 'b'))).toEqual([1, 1]);
   });
 
+  it('a voter that loses power has not spread one key of its grant with a claim', () => {
+    const tx = new JointStory({ syncMs: 30, disks: removedAtEnd });
+    const { world } = tx;
+    tx.alone('a').cutOff({ q: [tx.lead] });
+    const { toVoter, toOther, sweep } = tx.stage();
+    world.crash('p');
+    const proposal = world.tap({ from: 'q', kind: 'propose' }, 'hold');
+    const write = tx.alone('a').send('q', increment(0), PATIENT);
+    tx.reach(proposal);
+    proposal.stop();
+    const granter = must(proposal.frames[0], 'a proposal').to;
+    // The grant and the claim of `a` share a commit.
+    for (const { frames } of [granter === tx.voter ? toVoter : toOther, proposal])
+      for (const { to, header, messages } of frames)
+        for (const each of messages) world.deliver(to, header, each);
+    world.run(STEP_MS);
+    expect(world.isSyncing(granter)).toBe(true);
+    world.cutPower(granter);
+    world.start(granter);
+    tx.alone('a').result(write);
+    tx.alone('b').written('q', increment(10), PATIENT);
+    world.heal();
+    expect(tx.swept(sweep)).toEqual([0, 10]);
+  });
+
+  it('a lead that has restarted does not decline what its earlier boot has staged', () => {
+    const tx = new JointStory();
+    const { world } = tx;
+    const sweep = world.tap({ kind: 'sweepIntents' }, 'drop');
+    const proposal = world.tap({ from: 'p', kind: 'proposeAll' }, 'watch');
+    const reply = world.tap({ kind: 'proposeAllReply', times: 1 }, 'drop');
+    world.tap({ from: 'p', kind: 'proposeStep' }, 'drop');
+    const call = tx.send('p', BOTH, PATIENT);
+    tx.reach(reply);
+    world.freeze('p');
+    world.restart(tx.lead);
+    world.run(500);
+    world.sendAsCoordinator(tx.lead, { ...coordinatorHeartbeat(0), capabilities: ALL_CAPABILITIES });
+    world.run(STEP_MS);
+    proposal.replay();
+    world.run(STEP_MS);
+    world.thaw('p');
+    expect(tx.result(call)).toMatchObject({ failure: { outcome: 'unknown' } });
+    expect(tx.swept(sweep)).toEqual([1, 1]);
+  });
+
+  it('a transaction that has been dropped still gets a clear refusal', () => {
+    const tx = new JointStory();
+    const once = { idempotencyKey: 'once' };
+    tx.without(tx.lead, () => {
+      tx.committed('q', { a: increment(), b: increment(5) }, once);
+      tx.world.run(STEP_MS);
+    });
+    expect(outcomeOf(tx.result(tx.send('p', BOTH, once)))).toBe('idempotency_mismatch');
+  });
+
+  it("a transaction whose lead's reply is lost commits once, and is no replay", () => {
+    const tx = new JointStory();
+    tx.world.tap({ kind: 'proposeAllReply' }, 'drop');
+    expect(tx.committed('p', BOTH)).toMatchObject({ isReplay: false, counters: [1, 1] });
+  });
+
   it('a voter that may have forgotten a promise stores no key', () => {
     const tx = new JointStory();
     const { toVoter, sweep } = tx.stage();
