@@ -96,7 +96,10 @@ export class JointOperation implements Operation {
 
   onTimer(env: OperationEnv): void {
     for (const { node, sentMs } of this.open) env.node(node).recordTimeout(sentMs, env.nowMs);
-    this.giveUp(env);
+    // If no node is heard, the bus has stalled. Two phases would wait for it too, and then for this transaction's own intents.
+    const isStalled = this.open.every(({ node }) => env.node(node).isInDoubt);
+    if (isStalled && env.nowMs < this.options.scope.deadlineMs) this.wakeAfterTimeout(env);
+    else this.giveUp(env);
   }
 
   onNodeGone(env: OperationEnv, node: string): void {
@@ -153,11 +156,15 @@ export class JointOperation implements Operation {
   }
 
   private beginRound(env: OperationEnv, nodes: readonly string[], request: OutgoingRequest): void {
-    const { deadlineMs, timeoutMs } = this.options.scope;
     this.open = [];
     this.isAnyDenied = false;
     for (const node of nodes) this.send(env, node, request);
-    const waitMs = nodeTimeoutMs(env, nodes.length === 1 ? nodes[0] : undefined, timeoutMs);
+    this.wakeAfterTimeout(env);
+  }
+
+  private wakeAfterTimeout(env: OperationEnv): void {
+    const { deadlineMs, timeoutMs } = this.options.scope;
+    const waitMs = nodeTimeoutMs(env, this.reply === undefined ? this.options.lead : undefined, timeoutMs);
     env.wake(this, Math.min(deadlineMs, env.nowMs + waitMs));
   }
 
