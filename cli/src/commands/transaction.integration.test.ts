@@ -49,8 +49,8 @@ test('a transaction whose response is lost counts once', async () => {
 });
 
 test('--explain shows the steps of a commit and of a refusal', async () => {
-  expect((await run(signUp(), '--explain')).stderr).toMatch(/^prepare.*^prepare.*^commit/ms);
-  expect((await run(signUp(), '--explain')).stderr).toMatch(/^prepare.*^abort/ms);
+  expect((await run(signUp(), '--explain')).stderr).toMatch(/^joint.*staged.*granted/ms);
+  expect((await run(signUp(), '--explain')).stderr).toMatch(/^joint.*refused.*granted/ms);
 });
 
 test.each([

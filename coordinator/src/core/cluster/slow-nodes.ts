@@ -9,6 +9,8 @@ const PATIENCE_P99S = 3;
 /** A longer p99 comes from one stall, whose replies would blind the verdict until newer ones have replaced them. */
 const P99_P90S_MAX = 5;
 const HUNG_MS = 300;
+/** So many rows of joint commits are no queue. Beyond that, a few of them may take as long as a usual request. */
+const JOINT_ROWS = { free: 8, perRequest: 2 };
 
 /**
  * Decides which nodes are slow, by comparing each with the others (rule 14).
@@ -68,11 +70,17 @@ function debtsOf(views: readonly NodeView[], owed: readonly Owed[], nowMs: numbe
   if (owed.length === 0) return debts;
   const byName = new Map(views.map((view) => [view.name, view]));
   const usual: Partial<Record<WindowKind, number>> = {};
-  for (const { node, work, sentMs } of owed) {
+  for (const { node, work, sentMs, behind = 0 } of owed) {
     const view = byName.get(node);
     if (view === undefined || sentMs < view.pace.answeredMs[work]) continue;
     const usualMs = (usual[work] ??= typicalP99Ms(views, work));
-    const dueMs = sentMs + Math.max(PATIENCE_MS_MIN, PATIENCE_P99S * usualMs);
+    // The lead of joint commits has twice the work of the others, so under load all queues form there. If it counted as slow
+    // for that, its keys would move, and the next lead would be just as late. A node that turns slow is late before it has a queue.
+    const queueMs =
+      behind <= JOINT_ROWS.free
+        ? 0
+        : Math.min(HUNG_MS, ((behind - JOINT_ROWS.free) / JOINT_ROWS.perRequest) * usualMs);
+    const dueMs = sentMs + queueMs + Math.max(PATIENCE_MS_MIN, PATIENCE_P99S * usualMs);
     if (dueMs > nowMs - LOST_AFTER_MS && dueMs < (debts.get(view)?.dueMs ?? Infinity))
       debts.set(view, { sentMs, dueMs, usualMs });
   }

@@ -4,7 +4,7 @@ import type {
   ProposeAllReply,
   VoteAll,
 } from '@circlet/shared/protocol/coordinator-node/joint.ts';
-import type { Scope } from '../atomic/scope.ts';
+import { lastStartOf, type Scope, settlingScope } from '../atomic/scope.ts';
 import { tracedFor } from '../request/origin.ts';
 import type {
   NodeReply,
@@ -14,7 +14,7 @@ import type {
   RequestFailure,
 } from '../rpc/operation.ts';
 import { nodeTimeoutMs } from '../write/node-timeout.ts';
-import { hasSlowCommits, type JointOwners } from './joint-lead.ts';
+import type { JointOwners } from './joint-lead.ts';
 
 export type JointReport =
   /** `granted`: a majority has this verdict. `unsettled`: the lead has staged the transaction, and no voter has granted it. */
@@ -28,6 +28,14 @@ export interface JointOptions extends JointOwners {
   readonly proposal: Omit<ProposeAll, 'id' | 'deadlineMs' | 'promised'>;
   /** Called once. */
   readonly report: (report: JointReport) => void;
+}
+
+interface OpenRequest {
+  readonly node: string;
+  readonly id: number;
+  readonly sentMs: number;
+  /** How far the node had answered when the present wait began. */
+  answeredMs: number;
 }
 
 /**
@@ -47,7 +55,7 @@ export class JointOperation implements Operation {
   /** The lead's last reply, while the voters are asked. */
   private reply: ProposeAllReply | undefined;
   /** The unanswered requests of this round. */
-  private open: readonly { readonly node: string; readonly id: number; readonly sentMs: number }[] = [];
+  private open: readonly OpenRequest[] = [];
   private hasClaimed = false;
   private isAnyDenied = false;
   /** An earlier boot of the lead may have staged the transaction. */
@@ -87,7 +95,7 @@ export class JointOperation implements Operation {
   onFailure(env: OperationEnv, _node: string, requestId: number, failure: RequestFailure): void {
     if (!this.close(requestId)) return;
     if (this.reply !== undefined || failure === 'internal') this.onDenied(env);
-    else this.end(env, { kind: failure === 'busy' ? 'busy' : 'declined' });
+    else this.end(env, { kind: failure === 'busy' || failure === 'expired' ? 'busy' : 'declined' });
   }
 
   markPossiblyDone(): void {
@@ -96,9 +104,11 @@ export class JointOperation implements Operation {
 
   onTimer(env: OperationEnv): void {
     for (const { node, sentMs } of this.open) env.node(node).recordTimeout(sentMs, env.nowMs);
-    // If no node is heard, the bus has stalled. Two phases would wait for it too, and then for this transaction's own intents.
-    const isStalled = this.open.every(({ node }) => env.node(node).isInDoubt);
-    if (isStalled && env.nowMs < this.options.scope.deadlineMs) this.wakeAfterTimeout(env);
+    if (
+      env.nowMs < this.options.scope.deadlineMs &&
+      this.open.every((request) => isWorthWaiting(env, request))
+    )
+      this.wakeAfterTimeout(env);
     else this.giveUp(env);
   }
 
@@ -107,12 +117,9 @@ export class JointOperation implements Operation {
     if (request !== undefined && this.close(request.id)) this.onDenied(env);
   }
 
-  onStuck(env: OperationEnv, node: string, requestId: number): void {
+  onStuck(env: OperationEnv, _node: string, requestId: number): void {
     if (this.isReported || !this.open.some(({ id }) => id === requestId)) return;
-    const view = env.node(node);
-    // A request that is stuck at a node that is not late was lost on the bus.
-    const isLeadLost = this.reply === undefined && (hasSlowCommits(view, env.nowMs) || !view.pace.isLate);
-    if (isLeadLost || this.isAnyDenied) this.giveUp(env);
+    if (this.reply === undefined || this.isAnyDenied) this.giveUp(env);
   }
 
   private propose(env: OperationEnv, promised: readonly (Bid | undefined)[]): void {
@@ -120,6 +127,7 @@ export class JointOperation implements Operation {
     this.reply = undefined;
     // The client's next write may already be in the rows (rule 62).
     if (scope.client?.isDisconnected === true) this.end(env, { kind: 'declined' });
+    else if (env.nowMs >= lastStartOf(scope)) this.end(env, { kind: 'busy' });
     else this.beginRound(env, [lead], { kind: 'proposeAll', ...proposal, promised });
   }
 
@@ -165,12 +173,21 @@ export class JointOperation implements Operation {
   private wakeAfterTimeout(env: OperationEnv): void {
     const { deadlineMs, timeoutMs } = this.options.scope;
     const waitMs = nodeTimeoutMs(env, this.reply === undefined ? this.options.lead : undefined, timeoutMs);
+    for (const request of this.open) request.answeredMs = env.node(request.node).pace.answeredMs.write;
     env.wake(this, Math.min(deadlineMs, env.nowMs + waitMs));
   }
 
   private send(env: OperationEnv, node: string, request: OutgoingRequest): void {
-    const id = env.sendRequest(this, node, request, this.options.scope.deadlineMs);
-    this.open = [...this.open, { node, id, sentMs: env.nowMs }];
+    const id = env.sendRequest(this, node, request, this.deadlineOf(env, request));
+    this.open = [...this.open, { node, id, sentMs: env.nowMs, answeredMs: env.nowMs }];
+  }
+
+  /** Intents that stay cost far more than the transaction. So the lead stages none without time for the votes, and always ends them. */
+  private deadlineOf(env: OperationEnv, request: OutgoingRequest): number {
+    const { scope } = this.options;
+    if (request.kind === 'proposeAll') return lastStartOf(scope);
+    return (request.kind === 'voteAll' && request.verdict === 'committed' ? settlingScope(env.nowMs) : scope)
+      .deadlineMs;
   }
 
   /** Returns whether the request was open. */
@@ -198,4 +215,13 @@ export class JointOperation implements Operation {
     const isCommitted = report.kind === 'granted' && report.reply.verdict === 'staged';
     this.options.report(this.isPossiblyDone && !isCommitted ? { kind: 'unknown' } : report);
   }
+}
+
+/**
+ * Whether a request is only delayed, because the bus has stalled, or its node is still answering earlier ones. Two phases would
+ * wait just as long, and give an overloaded cluster twice the work.
+ */
+function isWorthWaiting(env: OperationEnv, { node, sentMs, answeredMs }: OpenRequest): boolean {
+  const { isInDoubt, pace } = env.node(node);
+  return isInDoubt || (pace.answeredMs.write > answeredMs && pace.answeredMs.write <= sentMs);
 }

@@ -28,6 +28,8 @@ export const proposeAll = struct({
   primary: varint,
   /** How many commands have an increment. */
   counters: varint,
+  /** For how long others leave the staged intents alone. */
+  leaseMs: varint,
   trace: traceSchema,
   /** For each command, the receiver's claim that a majority has granted. */
   promised: list(bid, JOINT_KEYS_MAX),

@@ -77,6 +77,22 @@ describe('between the stage and the vote', () => {
     expect(tx.read('r', 'a', 'b')).toEqual([0, 0]);
   });
 
+  it("a retry's refusal also refuses the first try, which arrives later", () => {
+    const tx = new JointStory();
+    const gated = { ...BOTH, gate: { kind: 'check', condition: '*' } } as const;
+    const first = tx.world.tap({ from: 'p', kind: 'proposeAll' }, 'hold');
+    tx.send('p', gated, { idempotencyKey: 'once' });
+    tx.reach(first);
+    tx.world.crash('p');
+    const retry = tx.send('q', gated, { idempotencyKey: 'once', isRetry: true });
+    expect(outcomeOf(tx.result(retry))).toBe('precondition_failed');
+    tx.committed('q', { a: increment(0), b: increment(0), gate: put('open') });
+    tx.world.run(STEP_MS);
+    first.release();
+    tx.world.run(10_000);
+    expect(tx.read('r', 'a', 'b')).toEqual([0, 0]);
+  });
+
   it('a proposal without a reply has an unknown outcome if no later attempt gets through', () => {
     const tx = new JointStory();
     const lost = [

@@ -22,9 +22,6 @@ import {
   siblingOf,
 } from './atomic-lead.ts';
 
-/** A settler completes a staged transaction and does not abort it, so others need not leave it alone for long. */
-const LEASE_MS = 50;
-
 export interface JointSetting extends LeadSetting {
   /** The largest row or value for which the coordinator has memory. */
   readonly bytesMax: number;
@@ -76,7 +73,7 @@ export function proposeAll(
   if (values.some(({ intent }) => intent !== undefined)) return declined;
   if (!inputs.every(isLeading)) return { ...claimAll(inputs), serial };
 
-  const { key: primary, counters, trace } = request;
+  const { key: primary, counters, leaseMs, trace } = request;
   const occasions = inputs.map(occasionOf);
   const id = must(occasions[request.primary], 'a transaction has its primary').tag;
   const keys = inputs.map(({ request: proposal, dot }, index) => {
@@ -86,7 +83,7 @@ export function proposeAll(
       id: index === request.primary ? undefined : id,
       attempt: 0,
       index,
-      leaseMs: LEASE_MS,
+      leaseMs,
       trace,
       listBytes: 0,
       counters,
@@ -102,7 +99,9 @@ export function proposeAll(
   });
   const result = stage(keys, request.primary);
   if (result === undefined) return declined;
-  if ('verdict' in result) return { ...refuse(inputs, result, request.primary), serial };
+  // The refusal of a retry needs a receipt, which the abort of a two-phase commit records (rule 53).
+  const isRetry = request.commands[request.primary]?.isRetry === true;
+  if ('verdict' in result) return isRetry ? declined : { ...refuse(inputs, result, request.primary), serial };
   if (result.values.some(({ applied }) => (applied.content?.body.length ?? 0) > bytesMax)) return declined;
   return { ...storeIntents(inputs, result), serial };
 }
