@@ -205,6 +205,16 @@ describe('a transaction', () => {
     expect(spans()).toMatchObject([{ name: 'transaction prepare', attributes }]);
   });
 
+  it("names the calls of a joint commit as the nodes' spans do", () => {
+    emit({ type: 'begun', report: { ...report, step: { name: 'joint', attempt: 0, operation: 0 } } });
+    emit({
+      type: 'sent',
+      sent: sentRequest(5, 'a', { kind: 'voteAll', key: read.key, verdict: 'staged', entries: [] }),
+    });
+    traces.discarded();
+    expect(spans().map(({ name }) => name)).toEqual(['vote a', 'transaction joint']);
+  });
+
   it('links once to each sampled transaction that blocked it', () => {
     const span = begin('POST', SpanKind.SERVER, { traceId: 'e'.repeat(32) }, {});
     const blocked = [traceOf(parent), '', traceOf(parent)].map((trace, operation) => ({ operation, trace }));

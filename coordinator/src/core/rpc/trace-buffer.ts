@@ -34,8 +34,20 @@ export interface OperationRecord {
   endedMs: number | undefined;
 }
 
+/** What spans and explanations call each kind of request. */
+export const CALL_KINDS = {
+  read: 'read',
+  browse: 'list',
+  lead: 'lead',
+  merge: 'merge',
+  propose: 'propose',
+  proposeAll: 'propose',
+  vote: 'vote',
+  voteAll: 'vote',
+} as const;
+
 export interface CallRecord extends Pick<SentRequest, 'node' | 'sentMs' | 'deadlineMs' | 'repliedMs'> {
-  readonly kind: Exclude<OutgoingRequest['kind'], 'browse'> | 'list';
+  readonly kind: (typeof CALL_KINDS)[OutgoingRequest['kind']];
   readonly wanted: string | undefined;
   readonly hintSlots: number;
   outcome: string | undefined;
@@ -53,7 +65,7 @@ export function operationRecord(
 export function callRecord({ node, request, sentMs, deadlineMs }: SentRequest): CallRecord {
   return {
     node,
-    kind: request.kind === 'browse' ? 'list' : request.kind,
+    kind: CALL_KINDS[request.kind],
     wanted: request.kind === 'read' ? request.want : undefined,
     hintSlots: request.kind === 'lead' || request.kind === 'merge' ? request.hintSlots : 0,
     sentMs,
