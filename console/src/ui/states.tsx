@@ -41,12 +41,13 @@ interface FailureProps {
   readonly retry?: (() => void) | undefined;
 }
 
+/** An error with its cause and, for a write, its outcome. The title must not claim an outcome of its own. */
 export function Failure({ title, error, retry }: FailureProps): VNode {
   const known = error instanceof CircletError ? error : undefined;
   const isForbidden = known?.code === 'forbidden';
   return (
     <Notice tone={isForbidden ? 'info' : 'bad'} title={title}>
-      {reasonOf(error)} {known?.outcome === 'unknown' && doubtOf(known)}
+      {reasonOf(error)} {outcomeOf(error)}{' '}
       {known?.traceId !== undefined && !isForbidden && (
         <>
           Trace <TraceLink id={known.traceId} />{' '}
@@ -61,16 +62,23 @@ export function Failure({ title, error, retry }: FailureProps): VNode {
   );
 }
 
-function doubtOf({ problem }: CircletError): string {
-  return problem?.outcome === 'none'
-    ? 'If the browser sent the write twice, its first attempt may still have been applied. '
-    : 'The write may still have been applied. ';
-}
+/** Where a message for programs turns from the cause to the outcome, or to advice about parameters and headers. */
+const AFTER_THE_CAUSE = /[.;] (?:nothing was|the write may|retry|try again|wait for the time|with r=1).*/is;
 
 /** Returns why a call failed, as a sentence. */
 export function reasonOf(error: unknown): string {
   if (!(error instanceof CircletError)) return error instanceof Error ? error.message : String(error);
   // The client's own message suggests CORS, which cannot be the cause on the coordinator's own origin.
   if (error.code === 'no_response' || error.code === 'unreachable') return 'The coordinator does not answer.';
-  return error.problem?.detail ?? error.message;
+  return (error.problem?.detail ?? error.message).replace(AFTER_THE_CAUSE, '.');
+}
+
+/** Returns what became of a failed write, as a sentence, or undefined for any other error. */
+export function outcomeOf(error: unknown): string | undefined {
+  if (!(error instanceof CircletError) || error.outcome === undefined) return undefined;
+  if (error.outcome === 'none') return 'This request changed nothing.';
+  // A browser silently repeats a request whose connection broke, and the coordinator speaks only of the repeat.
+  return error.problem?.outcome === 'none'
+    ? 'This request changed nothing, unless the browser had to send it twice.'
+    : 'The change may still take effect.';
 }
