@@ -1,3 +1,4 @@
+import { CircletError } from '@circlet/client/index.ts';
 import { useCallback, useEffect, useMemo, useRef, useState } from 'preact/hooks';
 import { Pace } from './pace.ts';
 
@@ -25,7 +26,12 @@ interface Result<T> {
   readonly error?: Error;
 }
 
-/** Calls `load` now and whenever `inputs` change, which also aborts the previous call and drops its data. */
+const RETRY_MS = 1_000;
+
+/**
+ * Calls `load` now and whenever `inputs` change, which also aborts the previous call and drops its data. A call that
+ * fails is repeated unless it was refused, so that its error goes when the cause does.
+ */
 export function useLoad<T>(
   load: (signal: AbortSignal) => Promise<T>,
   inputs: readonly unknown[],
@@ -46,20 +52,23 @@ export function useLoad<T>(
       const startedMs = performance.now();
       try {
         const data = await load(signal);
-        if (!signal.aborted) setResult({ subject, data });
+        if (signal.aborted) return;
+        setResult({ subject, data });
+        rest(pace.restAfter(performance.now() - startedMs), everyMs);
       } catch (thrown) {
+        if (signal.aborted) return;
         const error = asError(thrown);
-        if (!signal.aborted)
-          setResult((last) => ({ subject, error, data: last?.subject === subject ? last.data : undefined }));
+        setResult((last) => ({ subject, error, data: last?.subject === subject ? last.data : undefined }));
+        // The wait for a failure says nothing about the cost of a load, so it does not set the pace.
+        rest(0, isRefusal(error) ? everyMs : RETRY_MS);
       }
-      if (signal.aborted) return;
-      const restMs = pace.restAfter(performance.now() - startedMs);
-      timer = setTimeout(() => endRest(restMs), restMs);
     };
-    const endRest = (restedMs: number): void => {
-      if (call.current === 'outdated') reload();
-      else if (everyMs !== undefined) timer = setTimeout(runIfVisible, Math.max(0, everyMs - restedMs));
-      call.current = 'none';
+    const rest = (restMs: number, nextMs: number | undefined): void => {
+      timer = setTimeout(() => {
+        if (call.current === 'outdated') reload();
+        else if (nextMs !== undefined) timer = setTimeout(runIfVisible, Math.max(0, nextMs - restMs));
+        call.current = 'none';
+      }, restMs);
     };
     const runIfVisible = (): void => {
       if (document.hidden)
@@ -80,6 +89,12 @@ export function useLoad<T>(
   return { data: current?.data, error: current?.error, reload, refresh };
 }
 
+/** The same request would get the same answer. */
+function isRefusal(error: Error): boolean {
+  const status = error instanceof CircletError ? error.status : undefined;
+  return status !== undefined && status < 500 && status !== 429;
+}
+
 /** The state of something that the user sets off, such as a write. */
 export interface Action {
   readonly isBusy: boolean;
@@ -87,18 +102,26 @@ export interface Action {
   readonly run: (work: () => Promise<unknown>) => void;
 }
 
-export function useAction(): Action {
-  const [state, setState] = useState<Omit<Action, 'run'>>({ isBusy: false, error: undefined });
+/** An error lasts until the next run, or until one of the `causes` changes, such as a field or whether a form is open. */
+export function useAction(causes: readonly unknown[] = []): Action {
+  const situation = useMemo(() => ({}), [...causes]);
+  const latest = useRef(situation);
+  latest.current = situation;
+  const [isBusy, setBusy] = useState(false);
+  const [failure, setFailure] = useState<{ readonly error: Error; readonly situation: object }>();
   const perform = async (work: () => Promise<unknown>): Promise<void> => {
-    setState({ isBusy: true, error: undefined });
+    setBusy(true);
+    setFailure(undefined);
     try {
       await work();
-      setState({ isBusy: false, error: undefined });
     } catch (thrown) {
-      setState({ isBusy: false, error: asError(thrown) });
+      // A change during the run must not hide its failure.
+      setFailure({ error: asError(thrown), situation: latest.current });
     }
+    setBusy(false);
   };
-  return { ...state, run: (work) => void perform(work) };
+  const error = failure?.situation === situation ? failure.error : undefined;
+  return { isBusy, error, run: (work) => void perform(work) };
 }
 
 const asError = (thrown: unknown): Error => (thrown instanceof Error ? thrown : new Error(String(thrown)));
