@@ -7,9 +7,9 @@ import { TracesPage } from './traces/traces-page.tsx';
 
 /** The pages, in the order of the navigation. */
 export const PAGES: readonly Page[] = [
-  { path: '', title: 'Overview', View: OverviewPage },
+  { path: '', title: 'Overview', View: OverviewPage, detail: 'node' },
   { path: 'ring', title: 'Ring', View: RingPage },
   { path: 'keys', title: 'Keys', View: KeysPage },
-  { path: 'traces', title: 'Traces', View: TracesPage },
+  { path: 'traces', title: 'Traces', View: TracesPage, detail: 'id' },
   { path: 'break-it', title: 'Break it', View: BreakItPage, isOffered: ({ devControls }) => devControls },
 ];

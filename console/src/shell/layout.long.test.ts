@@ -17,6 +17,23 @@ describe.skipIf(NO_CHROMIUM)("the console's navigation", () => {
     await expect.poll(() => page.title(), PATIENCE).toBe('Overview · Circlet');
   });
 
+  it.each(['Back', 'the tab'])('%s returns to the search, the scroll position and the focus', async (way) => {
+    const page = await open(`${url}/console/ring`);
+    await page.setViewportSize({ width: 800, height: 400 });
+    await page.getByLabel('Bucket').fill('carts');
+    await page.getByLabel('Zone').focus();
+    const top = await page.evaluate(() => scrollY);
+    expect(top).toBeGreaterThan(400);
+    // A click would scroll to the tab first.
+    await page.getByRole('link', { name: 'Traces' }).dispatchEvent('click');
+    await page.getByRole('heading', { name: 'Recent traces' }).waitFor();
+    if (way === 'Back') await page.goBack();
+    else await page.getByRole('link', { name: 'Ring' }).click();
+    await page.getByLabel('Zone').and(page.locator(':focus')).waitFor();
+    await expect.poll(() => page.evaluate(() => scrollY), PATIENCE).toBe(top);
+    expect(await page.getByLabel('Bucket').inputValue()).toBe('carts');
+  });
+
   it('a deep link to an unknown page says so', async () => {
     const page = await open(`${url}/console/no/such`);
     await page.getByRole('heading', { name: 'No such page' }).waitFor();

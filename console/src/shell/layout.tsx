@@ -3,7 +3,9 @@ import type { ComponentType, VNode } from 'preact';
 import { useEffect, useErrorBoundary, useRef } from 'preact/hooks';
 import { PageHeader } from '../ui/parts.tsx';
 import { Failure } from '../ui/states.tsx';
-import { href, Link, useRoute } from './router.tsx';
+import { useSteadyFocus } from './focus.ts';
+import { usePlaces } from './place.ts';
+import { currentAddress, href, Link, useRoute } from './router.tsx';
 import { useSession } from './session.ts';
 import './layout.css';
 
@@ -11,6 +13,8 @@ export interface Page {
   readonly path: string;
   readonly title: string;
   readonly View: ComponentType;
+  /** The parameter with which the page shows one thing in place of its list. */
+  readonly detail?: string;
   readonly isOffered?: (settings: ConsoleSettings) => boolean;
 }
 
@@ -25,15 +29,16 @@ export function Layout({ pages, onSignOut }: LayoutProps): VNode {
   const offered = pages.filter(({ isOffered }) => isOffered?.(settings) ?? true);
   const current = offered.find(({ path }) => path === route.page);
   const main = useRef<HTMLElement>(null);
-  const shown = useRef(route.page);
+  const isDetail = current?.detail !== undefined && route.params.has(current.detail);
+  usePlaces(main, `${route.page} ${isDetail}`);
+  useSteadyFocus(main);
+  // The tab of another page leads back to the search that the user has left there.
+  const addresses = useRef(new Map<Page | undefined, string>()).current;
+  if (!isDetail) addresses.set(current, currentAddress());
+  const addressOf = (page: Page): string => (page !== current && addresses.get(page)) || href(page.path);
   useEffect(() => {
     document.title = `${current?.title ?? 'No such page'} · Circlet`;
-    if (shown.current === route.page) return;
-    shown.current = route.page;
-    // As after a page load, the keyboard and a screen reader continue at the top of the new page.
-    scrollTo(0, 0);
-    if (!main.current?.contains(document.activeElement)) main.current?.focus({ preventScroll: true });
-  }, [route.page]);
+  }, [current]);
   return (
     <>
       <a class="skip" href="#main">
@@ -43,7 +48,7 @@ export function Layout({ pages, onSignOut }: LayoutProps): VNode {
         <span class="brand">Circlet</span>
         <nav aria-label="Pages">
           {offered.map((page) => (
-            <Link key={page.path} to={href(page.path)} isCurrent={page === current}>
+            <Link key={page.path} to={addressOf(page)} isCurrent={page === current}>
               {page.title}
             </Link>
           ))}

@@ -26,14 +26,18 @@ export function navigate(to: string, { replace = false }: { readonly replace?: b
   dispatchEvent(new Event(NAVIGATED));
 }
 
-const currentAddress = (): string => location.pathname + location.search;
+export const currentAddress = (): string => location.pathname + location.search;
+
+/** Calls `listener` when the address has changed, while the page of the former one still shows. */
+export function onNavigation(signal: AbortSignal, listener: (event: Event) => void): void {
+  for (const type of ['popstate', NAVIGATED]) addEventListener(type, listener, { signal });
+}
 
 export function useRoute(): Route {
   const [, setSeen] = useState(currentAddress);
   useLayoutEffect(() => {
     const listening = new AbortController();
-    for (const type of ['popstate', NAVIGATED])
-      addEventListener(type, () => setSeen(currentAddress()), { signal: listening.signal });
+    onNavigation(listening.signal, () => setSeen(currentAddress()));
     return () => listening.abort();
   }, []);
   const { pathname, search } = location;
