@@ -11,6 +11,8 @@ interface AmountFieldProps {
   readonly units: Units;
   /** In the smallest unit, as is the argument of `change`. Undefined is an empty field. */
   readonly initial: number | undefined;
+  /** The unit of a field that begins empty. */
+  readonly emptyUnit?: number;
   readonly change: (amount: number | undefined) => void;
   readonly placeholder?: string;
   readonly isRequired?: boolean;
@@ -21,12 +23,13 @@ export function AmountField({
   label,
   units,
   initial,
+  emptyUnit = 1,
   change,
   placeholder,
   isRequired,
 }: AmountFieldProps): VNode {
   const [{ text, unit }, setFields] = useState(() => {
-    if (initial === undefined) return { text: '', unit: 1 };
+    if (initial === undefined) return { text: '', unit: emptyUnit };
     const size = Object.values(units).findLast((each) => initial % each === 0) ?? 1;
     return { text: String(initial / size), unit: size };
   });

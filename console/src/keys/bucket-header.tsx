@@ -5,12 +5,13 @@ import { formatBytes, plural } from '../ui/format.ts';
 import { type KeysAddress, keysHref, listHref } from './address.ts';
 import { partsOf } from './folders.ts';
 import { Name } from './names.tsx';
+import { whyNoEditor } from './rights.ts';
 import { ESTIMATES, useBucketUsage } from './usage.ts';
 
 /** The way from the buckets to the open folder, and the bucket's two kinds of key. */
 export function BucketHeader({ address }: { readonly address: KeysAddress }): VNode {
-  const { may } = useSession();
   const { bucket, prefix, folders } = address;
+  const refusal = whyNoEditor(useSession(), bucket);
   // The tabs work without their figures, and the list of buckets says why those are missing.
   const usage = useBucketUsage(bucket);
   const parts = partsOf(prefix, folders).slice(0, -1);
@@ -49,7 +50,11 @@ export function BucketHeader({ address }: { readonly address: KeysAddress }): VN
         ))}
       </nav>
       <div class="row bucket-links">
-        {may('write', bucket) && <Link to={keysHref({ ...address, key: '', view: 'new' })}>New key</Link>}
+        {refusal === undefined ? (
+          <Link to={keysHref({ ...address, key: '', view: 'new' })}>New key</Link>
+        ) : (
+          <span class="muted">{refusal}</span>
+        )}
         <Link to={keysHref({ ...address, key: '', view: 'connect' })}>Connect</Link>
         <Link to={keysHref({ ...address, key: '', view: 'properties' })}>Properties</Link>
       </div>

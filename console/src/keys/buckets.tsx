@@ -1,6 +1,6 @@
 import type { BucketProperties, BucketUsage } from '@circlet/client/index.ts';
 import type { VNode } from 'preact';
-import { useState } from 'preact/hooks';
+import { useKeptState } from '../shell/kept.ts';
 import { Link, navigate } from '../shell/router.tsx';
 import { useSession } from '../shell/session.ts';
 import { formatBytes, formatCount, formatDuration } from '../ui/format.ts';
@@ -16,7 +16,7 @@ const ROWS_MAX = 200;
 /** The buckets that hold data, have properties, or are named by the token. */
 export function Buckets(): VNode {
   const { circlet, bucketPatterns } = useSession();
-  const [typed, setTyped] = useState('');
+  const [typed, setTyped] = useKeptState('bucket search', '');
   const usage = useUsage();
   const configured = useLoad((signal) => circlet.raw.buckets({ signal }), [circlet]);
   const used = new Map(usage.data?.buckets.map((each) => [each.bucket, each]));
@@ -25,9 +25,11 @@ export function Buckets(): VNode {
   const names = [...new Set([...used.keys(), ...properties.keys(), ...granted])]
     .filter((name) => name.toLowerCase().includes(typed.toLowerCase()))
     .toSorted();
+  const best = names.includes(typed) ? typed : (names[0] ?? typed);
   const open = (event: Event): void => {
     event.preventDefault();
-    navigate(keysHref({ bucket: typed }));
+    navigate(bucketHref(best, used.get(best)));
+    setTyped('');
   };
   const search = (
     <form class="row" role="search" onSubmit={open}>
@@ -83,11 +85,25 @@ export function Buckets(): VNode {
           </tbody>
         </Table>
       )}
+      {typed !== '' && best !== typed && (
+        <p class="muted">
+          Or open the bucket{' '}
+          <Link to={keysHref({ bucket: typed })}>
+            <Name text={typed} />
+          </Link>
+          , which is not known to hold data.
+        </p>
+      )}
       {names.length > ROWS_MAX && (
         <p class="muted">Type a part of a name to find the other {formatCount(names.length - ROWS_MAX)}.</p>
       )}
     </Card>
   );
+}
+
+/** A bucket that has only atomic keys opens with those. */
+function bucketHref(bucket: string, usage: BucketUsage | undefined): string {
+  return keysHref({ bucket, atomic: usage?.ordinary.keys === 0 && usage.atomic.keys > 0 });
 }
 
 interface RowProps {
@@ -97,7 +113,6 @@ interface RowProps {
 }
 
 function Row({ bucket, usage, properties = {} }: RowProps): VNode {
-  const atomic = usage !== undefined && usage.ordinary.keys === 0 && usage.atomic.keys > 0;
   const { ttlSeconds, valueBytes, ...others } = properties;
   const summary = [
     ...Object.entries(others).map(([name, value]) => `${name} ${String(value)}`),
@@ -107,7 +122,7 @@ function Row({ bucket, usage, properties = {} }: RowProps): VNode {
   return (
     <tr>
       <th scope="row">
-        <Link to={keysHref({ bucket, atomic })}>
+        <Link to={bucketHref(bucket, usage)}>
           <Name text={bucket} />
         </Link>
       </th>

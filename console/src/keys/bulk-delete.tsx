@@ -1,6 +1,7 @@
 import type { VNode } from 'preact';
-import { useEffect, useLayoutEffect, useRef, useState } from 'preact/hooks';
+import { useEffect, useState } from 'preact/hooks';
 import { useSession } from '../shell/session.ts';
+import { Confirm } from '../ui/confirm.tsx';
 import { listOf, plural } from '../ui/format.ts';
 import { useAction } from '../ui/load.ts';
 import { Notice } from '../ui/parts.tsx';
@@ -24,8 +25,6 @@ export function BulkDelete({ address, selected, hasKeys, onDeleted }: BulkDelete
   const [deleted, setDeleted] = useState<number>();
   const [stopping, setStopping] = useState<AbortController>();
   useEffect(() => () => stopping?.abort(), [stopping]);
-  // The question must not outlast the ticks that it is about.
-  useLayoutEffect(() => ask(undefined), [selected.length]);
   const { isBusy, error, run } = useAction();
   const remove = async (entries: readonly Entry[]): Promise<void> => {
     const stop = new AbortController();
@@ -48,17 +47,16 @@ export function BulkDelete({ address, selected, hasKeys, onDeleted }: BulkDelete
         </button>
       </div>
     );
-  if (asked !== undefined)
-    return (
-      <Confirm
-        address={address}
-        entries={asked}
-        confirm={() => run(() => remove(asked))}
-        cancel={() => ask(undefined)}
-      />
-    );
   return (
     <>
+      {asked !== undefined && (
+        <Question
+          address={address}
+          entries={asked}
+          confirm={() => run(() => remove(asked))}
+          cancel={() => ask(undefined)}
+        />
+      )}
       {error === undefined ? (
         deleted !== undefined && <Notice tone="good" title={`Deleted ${keys}.`} />
       ) : stopping?.signal.aborted ? (
@@ -94,7 +92,7 @@ export function BulkDelete({ address, selected, hasKeys, onDeleted }: BulkDelete
   );
 }
 
-interface ConfirmProps {
+interface QuestionProps {
   readonly address: KeysAddress;
   readonly entries: readonly Entry[];
   readonly confirm: () => void;
@@ -102,49 +100,23 @@ interface ConfirmProps {
 }
 
 /** A folder can hold any number of keys that the page has not shown, so its delete needs the bucket's name. */
-function Confirm({ address: { bucket, atomic }, entries, confirm, cancel }: ConfirmProps): VNode {
-  const [typed, setTyped] = useState('');
-  const form = useRef<HTMLFormElement>(null);
-  useLayoutEffect(() => form.current?.querySelector<HTMLElement>('input, [type=button]')?.focus(), []);
+function Question({ address: { bucket, atomic }, entries, confirm, cancel }: QuestionProps): VNode {
   const prefixes = entries.filter(({ isFolder }) => isFolder).map(({ key }) => key);
   const keys = entries.length - prefixes.length;
   const noun = atomic ? 'atomic key' : 'ordinary key';
-  const onSubmit = (event: Event): void => {
-    event.preventDefault();
-    confirm();
-  };
+  const proof = prefixes.length > 0 ? { label: 'Type the name of the bucket', text: bucket } : undefined;
   return (
-    <form ref={form} class="stack notice bad" aria-label="Confirm the delete" onSubmit={onSubmit}>
-      <p>
-        Delete {keys > 0 && plural(keys, noun)}
-        {keys > 0 && prefixes.length > 0 && ' and '}
-        {prefixes.length > 0 && `every ${noun}`}
-        {prefixes.some((prefix) => prefix !== '') && (
-          <>
-            {' '}
-            that begins with <Name text={listOf(prefixes)} />
-          </>
-        )}{' '}
-        in <Name text={bucket} />? This cannot be undone.
-      </p>
-      {prefixes.length > 0 && (
-        <label class="field">
-          Type the name of the bucket
-          <input
-            autocapitalize="off"
-            value={typed}
-            onInput={({ currentTarget }) => setTyped(currentTarget.value)}
-          />
-        </label>
-      )}
-      <div class="row">
-        <button type="submit" class="danger" disabled={prefixes.length > 0 && typed !== bucket}>
-          Delete the keys
-        </button>
-        <button type="button" onClick={cancel}>
-          Cancel
-        </button>
-      </div>
-    </form>
+    <Confirm action="Delete the keys" proof={proof} confirm={confirm} cancel={cancel}>
+      Delete {keys > 0 && plural(keys, noun)}
+      {keys > 0 && prefixes.length > 0 && ' and '}
+      {prefixes.length > 0 && `every ${noun}`}
+      {prefixes.some((prefix) => prefix !== '') && (
+        <>
+          {' '}
+          that begins with <Name text={listOf(prefixes)} />
+        </>
+      )}{' '}
+      in <Name text={bucket} />? This cannot be undone.
+    </Confirm>
   );
 }

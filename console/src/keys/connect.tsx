@@ -1,14 +1,16 @@
 import type { VNode } from 'preact';
-import { useState } from 'preact/hooks';
+import { useKeptState } from '../shell/kept.ts';
 import { useSession } from '../shell/session.ts';
+import { Copyable } from '../ui/copyable.tsx';
 import { Card } from '../ui/parts.tsx';
 import { type KeySpace, kindOf } from './address.ts';
-import { type Language, SNIPPETS } from './snippets.ts';
+import { CLONE, type Language, SNIPPETS } from './snippets.ts';
 
 /** Code that reaches these keys from a program. It never shows the token. */
 export function Connect({ space }: { readonly space: KeySpace }): VNode {
   const { needsToken } = useSession().settings;
-  const [language, setLanguage] = useState<Language>('JavaScript');
+  const [language, setLanguage] = useKeptState<Language>('language', 'JavaScript');
+  const { install, file, run } = SNIPPETS[language]({ ...space, url: location.origin, needsToken });
   const choice = (
     <select
       aria-label="Language"
@@ -23,7 +25,11 @@ export function Connect({ space }: { readonly space: KeySpace }): VNode {
   const hint = `This code writes the ${kindOf(space)} key "hello" and reads it.${needsToken ? ' Set CIRCLET_TOKEN to your token first.' : ''}`;
   return (
     <Card title="Connect" hint={hint} actions={choice}>
-      <pre>{SNIPPETS[language]({ ...space, url: location.origin, needsToken })}</pre>
+      {install !== undefined && (
+        <Copyable caption={`Install, with your clone of Circlet for ${CLONE}`} text={install} />
+      )}
+      {file && <Copyable caption={`Save as ${file.name}`} text={file.code} />}
+      <Copyable caption="Run" text={run} />
     </Card>
   );
 }

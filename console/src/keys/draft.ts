@@ -1,6 +1,9 @@
 import type { Sibling } from '@circlet/client/index.ts';
+import { TTL_SECONDS_MAX } from '@circlet/shared/protocol/limits.ts';
+import { formatCount } from '../ui/format.ts';
 import { bytesOfHex, hexOf, isJsonType, textOf } from './formats.ts';
 import { checkJson } from './json-fault.ts';
+import { linesOf, type Meta, metaOf } from './metadata.ts';
 
 /** A value as the editor holds it. A text area reports every line break as LF, so `lineBreak` restores CRLF. */
 export type Content =
@@ -14,17 +17,17 @@ export interface Draft {
   readonly contentType: string;
   /** One `name: value` on each line. */
   readonly meta: string;
-  /** Seconds. 0 means that the value never expires, and an empty field that the bucket decides. */
+  /** Seconds. 0 means that the value never expires. */
   readonly ttl: string;
-  /** The version that the draft began with, and when that was read. */
-  readonly origin: { readonly sibling: Sibling; readonly readAtMs: number } | undefined;
+  /** What an empty TTL stands for: the bucket's default, or the expiry of the edited value, in the browser's time. */
+  readonly expiry: 'default' | 'never' | number;
 }
 
 /** What a put stores. */
 export interface Version {
   readonly value: Uint8Array;
   readonly contentType: string;
-  readonly meta: Readonly<Record<string, string>>;
+  readonly meta: Meta;
   readonly ttlSeconds: number | undefined;
   /** Whether the user left the expiry as it was read. */
   readonly keepsExpiry: boolean;
@@ -35,23 +38,21 @@ export const EMPTY_DRAFT: Draft = {
   contentType: 'text/plain; charset=utf-8',
   meta: '',
   ttl: '',
-  origin: undefined,
+  expiry: 'default',
 };
 
 export function draftOf(sibling: Sibling, readAtMs: number): Draft {
   return {
     content: textContentOf(sibling.value) ?? { as: 'file', bytes: sibling.value },
     contentType: sibling.contentType,
-    meta: Object.entries(sibling.meta)
-      .map(([name, text]) => `${name}: ${text}`)
-      .join('\n'),
-    ttl: ttlFieldOf(sibling),
-    origin: { sibling, readAtMs },
+    meta: linesOf(sibling.meta),
+    ttl: '',
+    expiry: expiryOf(sibling, readAtMs),
   };
 }
 
-const ttlFieldOf = ({ ttlSeconds }: Sibling): string =>
-  String(ttlSeconds === undefined ? 0 : Math.max(1, ttlSeconds));
+export const expiryOf = ({ ttlSeconds }: Sibling, readAtMs: number): Draft['expiry'] =>
+  ttlSeconds === undefined ? 'never' : readAtMs + ttlSeconds * 1000;
 
 /** Returns undefined if a text area would not give these bytes back. */
 function textContentOf(bytes: Uint8Array): Content | undefined {
@@ -81,37 +82,50 @@ function bytesOf(content: Content): Uint8Array {
   return bytes;
 }
 
-/** Returns what to store, or throws an error that tells the user which field is wrong. */
-export function versionOf(draft: Draft, nowMs: number): Version {
-  const { content, contentType, origin } = draft;
+/** Returns what to store in place of the `stored` versions, or throws an error that tells the user which field is wrong. */
+export function versionOf(draft: Draft, stored: readonly Sibling[], nowMs: number): Version {
+  const { content, contentType } = draft;
   const value = bytesOf(content);
   // A value that was stored as broken JSON can still get a new TTL or metadata.
-  const isAsStored = origin?.sibling.contentType === contentType && isSame(origin.sibling.value, value);
+  const isAsStored = stored.some((each) => each.contentType === contentType && isSame(each.value, value));
   if (content.as === 'text' && isJsonType(contentType) && !isAsStored) checkJson(content.text);
-  const keepsExpiry = origin !== undefined && draft.ttl === ttlFieldOf(origin.sibling);
-  return { value, contentType, meta: metaOf(draft.meta), ttlSeconds: ttlOf(draft, nowMs), keepsExpiry };
+  if (/[^\t -~\x80-\xff]/.test(contentType))
+    throw new Error('The content type has a character that cannot be stored. Use ASCII.');
+  const meta = metaOf(
+    draft.meta,
+    stored.map((each) => each.meta),
+  );
+  const keepsExpiry = draft.ttl === '' && draft.expiry !== 'default';
+  return { value, contentType, meta, ttlSeconds: ttlOf(draft, nowMs), keepsExpiry };
 }
+
+/** Whether a stored version has the value and the metadata of this one. */
+export const isStoredAs = (version: Version, { value, meta }: Sibling): boolean =>
+  isSame(version.value, value) &&
+  Object.keys({ ...version.meta, ...meta }).every((name) => version.meta[name] === meta[name]);
 
 const isSame = (a: Uint8Array, b: Uint8Array): boolean =>
   a.length === b.length && a.every((byte, at) => byte === b[at]);
 
-function metaOf(text: string): Version['meta'] {
-  const meta = new Map<string, string>();
-  for (const line of text.split('\n').filter((each) => each.trim() !== '')) {
-    const colon = line.indexOf(':');
-    const name = line.slice(0, Math.max(0, colon)).trim().toLowerCase();
-    if (name === '') throw new Error('Each line of the metadata must be "name: value".');
-    if (meta.has(name)) throw new Error(`The metadata has the name "${name}" twice.`);
-    // `trim` would also remove a no-break space, which a header value may begin or end with.
-    meta.set(name, line.slice(colon + 1).replace(/^[ \t]+|[ \t]+$/g, ''));
-  }
-  return Object.fromEntries(meta);
+/** With less time left, the value and the draft would both be gone before the user has seen the result. */
+const SECONDS_LEFT_MIN = 3;
+
+/** Returns undefined if too little is left to save a value with it. */
+export function secondsLeft(expiryMs: number, nowMs: number): number | undefined {
+  const seconds = Math.ceil((expiryMs - nowMs) / 1000);
+  return seconds < SECONDS_LEFT_MIN ? undefined : seconds;
 }
 
-/** An untouched field gives the time that is left, so that the expiry stays. */
-function ttlOf({ ttl, origin }: Draft, nowMs: number): number | undefined {
-  if (ttl === '') return undefined;
-  if (!/^\d+$/.test(ttl)) throw new Error('The TTL must be a whole number of seconds.');
-  if (origin === undefined || ttl === '0' || ttl !== ttlFieldOf(origin.sibling)) return Number(ttl);
-  return Math.max(1, Number(ttl) - Math.floor((nowMs - origin.readAtMs) / 1000));
+function ttlOf({ ttl, expiry }: Draft, nowMs: number): number | undefined {
+  if (!/^\d*$/.test(ttl)) throw new Error('The TTL must be a whole number of seconds.');
+  if (ttl !== '') return checkTtl(Number(ttl));
+  if (expiry === 'default') return undefined;
+  const seconds = expiry === 'never' ? 0 : secondsLeft(expiry, nowMs);
+  if (seconds === undefined) throw new Error('Its time has run out, so it needs a new TTL.');
+  return seconds;
+}
+
+export function checkTtl(seconds: number): number {
+  if (seconds <= TTL_SECONDS_MAX) return seconds;
+  throw new Error(`An expiry can be at most ${formatCount(TTL_SECONDS_MAX / 86_400)} days away.`);
 }

@@ -1,19 +1,28 @@
+import { CircletError, type Sibling } from '@circlet/client/index.ts';
+import { VALUE_BYTES_MAX } from '@circlet/shared/protocol/limits.ts';
 import type { ComponentChildren, VNode } from 'preact';
 import { useLayoutEffect, useRef, useState } from 'preact/hooks';
-import { formatBytes } from '../ui/format.ts';
+import { Confirm } from '../ui/confirm.tsx';
+import { formatBytes, formatFromNow } from '../ui/format.ts';
+import { useNow } from '../ui/from-now.tsx';
 import { useAction } from '../ui/load.ts';
 import { Failure } from '../ui/states.tsx';
 import { COLOURED_MAX, ColouredJson } from './coloured-json.tsx';
-import { type Content, convert, type Draft, type Version, versionOf } from './draft.ts';
+import { type Content, convert, type Draft, secondsLeft, type Version, versionOf } from './draft.ts';
 import { indentJson, isJsonType } from './formats.ts';
 import { checkJson, JsonFault } from './json-fault.ts';
+import type { KeptDraft } from './kept-drafts.ts';
 import { isConflict } from './store.ts';
-import { useWrite } from './use-write.ts';
 
 interface EditorProps {
-  readonly initial: Draft;
+  readonly draft: Draft;
+  readonly onChange: (draft: Draft) => void;
+  readonly kept: Omit<KeptDraft<unknown>, 'set'>;
+  /** The versions that the draft will replace. */
+  readonly stored: readonly Sibling[];
   readonly saveLabel: string;
-  readonly save: (version: Version) => Promise<void>;
+  /** `unanswered` are the earlier attempts that may have been applied. */
+  readonly save: (version: Version, unanswered: readonly Version[]) => Promise<void>;
   readonly cancel: () => void;
   /** What the write is based on. When it changes, the last failure no longer applies. */
   readonly basis: unknown;
@@ -24,10 +33,21 @@ interface EditorProps {
 }
 
 /** A form for a value, its content type, its TTL and its metadata. */
-export function Editor({ initial, saveLabel, save, cancel, basis, conflict, children }: EditorProps): VNode {
-  const [draft, setDraft] = useState(initial);
-  const change = (fields: Partial<Draft>): void => setDraft((last) => ({ ...last, ...fields }));
-  const saving = useWrite(basis);
+export function Editor(props: EditorProps): VNode {
+  const { draft, onChange, kept, stored, saveLabel, save, cancel, basis, conflict, children } = props;
+  const change = (fields: Partial<Draft>): void => onChange({ ...draft, ...fields });
+  const saving = useAction([basis, kept.value]);
+  const [isDiscarding, setDiscarding] = useState(false);
+  const unanswered = useRef<Version[]>([]).current;
+  const submit = async (): Promise<void> => {
+    const version = versionOf(draft, stored, Date.now());
+    try {
+      await save(version, unanswered);
+    } catch (error) {
+      if (error instanceof CircletError && error.outcome === 'unknown') unanswered.push(version);
+      throw error;
+    }
+  };
   const form = useRef<HTMLFormElement>(null);
   useLayoutEffect(() => form.current?.querySelector<HTMLElement>('input, textarea')?.focus(), []);
   useLayoutEffect(() => {
@@ -38,56 +58,90 @@ export function Editor({ initial, saveLabel, save, cancel, basis, conflict, chil
   }, [saving.error]);
   const onSubmit = (event: Event): void => {
     event.preventDefault();
-    if (!saving.isBusy) saving.run(async () => await save(versionOf(draft, Date.now())));
+    if (!saving.isBusy) saving.run(submit);
   };
   return (
-    <form ref={form} class="stack editor" onSubmit={onSubmit}>
-      {children}
-      <ContentField content={draft.content} isJson={isJsonType(draft.contentType)} change={change} />
-      <div class="row">
+    <>
+      <form ref={form} class="stack editor" onSubmit={onSubmit}>
+        {children}
+        <ContentField content={draft.content} isJson={isJsonType(draft.contentType)} change={change} />
+        <div class="row">
+          <label class="field">
+            Content type
+            <input
+              value={draft.contentType}
+              onInput={({ currentTarget }) => change({ contentType: currentTarget.value })}
+            />
+          </label>
+          <TtlField draft={draft} change={change} />
+        </div>
         <label class="field">
-          Content type
-          <input
-            value={draft.contentType}
-            onInput={({ currentTarget }) => change({ contentType: currentTarget.value })}
+          Metadata
+          <textarea
+            rows={2}
+            placeholder="name: value"
+            spellcheck={false}
+            value={draft.meta}
+            onInput={({ currentTarget }) => change({ meta: currentTarget.value })}
           />
         </label>
-        <label class="field">
-          TTL in seconds (0 never expires)
-          <input
-            inputMode="numeric"
-            placeholder="the bucket's default"
-            value={draft.ttl}
-            onInput={({ currentTarget }) => change({ ttl: currentTarget.value.trim() })}
-          />
-        </label>
-      </div>
-      <label class="field">
-        Metadata
-        <textarea
-          rows={2}
-          placeholder="name: value"
-          spellcheck={false}
-          value={draft.meta}
-          onInput={({ currentTarget }) => change({ meta: currentTarget.value })}
-        />
-      </label>
-      {saving.error &&
-        (isConflict(saving.error) ? (
-          conflict
-        ) : (
-          <Failure title="Could not save the value." error={saving.error} />
-        ))}
-      <div class="row">
-        <button type="submit" class="primary">
-          {saving.isBusy ? 'Saving…' : saveLabel}
-        </button>
-        <button type="button" onClick={cancel}>
-          Cancel
-        </button>
-      </div>
-    </form>
+        {saving.error &&
+          (isConflict(saving.error) ? (
+            conflict
+          ) : (
+            <Failure title="Could not save the value." error={saving.error} />
+          ))}
+        <div class="row">
+          <button type="submit" class="primary">
+            {saving.isBusy ? 'Saving…' : saveLabel}
+          </button>
+          <button type="button" onClick={() => (kept.value === undefined ? cancel() : setDiscarding(true))}>
+            Cancel
+          </button>
+          {kept.value !== undefined && (
+            <span class="muted">
+              {kept.isStored
+                ? 'Unsaved. This tab keeps the draft.'
+                : 'Unsaved. The browser cannot store this draft, so a reload loses it.'}
+            </span>
+          )}
+        </div>
+      </form>
+      {isDiscarding && (
+        <Confirm action="Discard the draft" confirm={cancel} cancel={() => setDiscarding(false)}>
+          Discard your unsaved changes?
+        </Confirm>
+      )}
+    </>
   );
+}
+
+interface TtlFieldProps {
+  readonly draft: Draft;
+  readonly change: (fields: Partial<Draft>) => void;
+}
+
+/** The time left is a placeholder, so that it can count down without disturbing what the user types. */
+function TtlField({ draft: { ttl, expiry }, change }: TtlFieldProps): VNode {
+  const nowMs = useNow();
+  return (
+    <label class="field">
+      TTL in seconds (0 never expires)
+      <input
+        inputMode="numeric"
+        placeholder={meaningOf(expiry, nowMs)}
+        value={ttl}
+        onInput={({ currentTarget }) => change({ ttl: currentTarget.value.trim() })}
+      />
+    </label>
+  );
+}
+
+function meaningOf(expiry: Draft['expiry'], nowMs: number): string {
+  if (expiry === 'default') return "the bucket's default";
+  if (expiry === 'never') return 'unchanged: never expires';
+  if (secondsLeft(expiry, nowMs) === undefined) return 'run out: enter a new TTL';
+  return `unchanged: expires ${formatFromNow(expiry)}`;
 }
 
 const FORMS = { text: 'Text', hex: 'Hex', file: 'File' } as const;
@@ -99,9 +153,13 @@ interface ContentFieldProps {
 }
 
 function ContentField({ content, isJson, change }: ContentFieldProps): VNode {
-  const converting = useAction();
+  const converting = useAction([content]);
   const upload = async (file: File | undefined): Promise<void> => {
     if (file === undefined) return;
+    if (file.size > VALUE_BYTES_MAX)
+      throw new Error(
+        `The file has ${formatBytes(file.size)}, and a value at most ${formatBytes(VALUE_BYTES_MAX)}.`,
+      );
     const bytes = new Uint8Array(await file.arrayBuffer());
     change({ content: { as: 'file', bytes }, contentType: file.type || 'application/octet-stream' });
   };

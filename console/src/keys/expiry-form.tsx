@@ -2,16 +2,15 @@ import type { VNode } from 'preact';
 import { useLayoutEffect, useRef, useState } from 'preact/hooks';
 import { AmountField, SECONDS } from './amount-field.tsx';
 
-const SUGGESTED_SECONDS = 3_600;
-
 interface ExpiryFormProps {
   /** 0 removes the expiry. */
   readonly touch: (ttlSeconds: number) => void;
   readonly cancel: () => void;
 }
 
+/** The field begins empty, so that a second Enter sets no expiry. */
 export function ExpiryForm({ touch, cancel }: ExpiryFormProps): VNode {
-  const [seconds, setSeconds] = useState<number | undefined>(SUGGESTED_SECONDS);
+  const [seconds, setSeconds] = useState<number>();
   const form = useRef<HTMLFormElement>(null);
   useLayoutEffect(() => form.current?.querySelector('input')?.focus(), []);
   const onSubmit = (event: Event): void => {
@@ -24,7 +23,8 @@ export function ExpiryForm({ touch, cancel }: ExpiryFormProps): VNode {
       <AmountField
         label="Time to live"
         units={SECONDS}
-        initial={SUGGESTED_SECONDS}
+        initial={undefined}
+        emptyUnit={3_600}
         change={setSeconds}
         isRequired
       />

@@ -1,5 +1,5 @@
 import { describe, expect, it } from 'vitest';
-import { imageUrlOf, indentJson } from './formats.ts';
+import { fileNameOf, imageUrlOf, indentJson } from './formats.ts';
 
 describe('the formats of a value', () => {
   it('JSON is indented as JSON.stringify does it, whatever its strings contain', () => {
@@ -16,4 +16,14 @@ describe('the formats of a value', () => {
     expect(imageUrlOf(Uint8Array.of(255), 'text/html')).toBeUndefined();
     expect(imageUrlOf(Uint8Array.of(255), 'image/png,<script>')).toBeUndefined();
   });
+});
+
+it.each([
+  ['users/alice', 'application/vnd.user+json', 'users_alice.json'],
+  ['logo.PNG', 'image/png', 'logo.PNG'],
+  ['page.html', 'text/html', 'page.html.bin'],
+  ['../\u202Egpj.exe', 'constructor', 'gpj.exe.bin'],
+  ['///', 'text/plain; charset=utf-8', 'value.txt'],
+])('the key %j of the type %j is downloaded as %j', (key, contentType, name) => {
+  expect(fileNameOf(key, contentType)).toBe(name);
 });

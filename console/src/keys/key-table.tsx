@@ -1,8 +1,8 @@
 import type { VNode } from 'preact';
-import { useState } from 'preact/hooks';
+import { useLayoutEffect, useRef, useState } from 'preact/hooks';
 import { Link } from '../shell/router.tsx';
 import { useSession } from '../shell/session.ts';
-import { formatBytes, formatFromNow, formatTime } from '../ui/format.ts';
+import { formatBytes, formatTime } from '../ui/format.ts';
 import { useLoad } from '../ui/load.ts';
 import { Badge } from '../ui/parts.tsx';
 import { Failure } from '../ui/states.tsx';
@@ -36,8 +36,16 @@ export function KeyTable({ address, entries, selected, select }: KeyTableProps):
   const folders = entries.filter(({ isFolder }) => isFolder);
   const isCounting = counted.length > 0 && !counts.data && !counts.error;
   const isAll = selected.length === entries.length;
+  const box = useRef<HTMLDivElement>(null);
+  const openRow = useRef<Element>(null);
+  // Opening or closing a key changes the height of the list, which would take that key's row out of view.
+  useLayoutEffect(() => {
+    const row = box.current?.querySelector('tr:has([aria-current])') ?? null;
+    (row ?? openRow.current)?.scrollIntoView({ block: 'nearest' });
+    openRow.current = row;
+  }, [address.key]);
   return (
-    <div class="key-table">
+    <div ref={box} class="key-table">
       {counts.error && <Failure title="Could not count the keys." error={counts.error} />}
       <table aria-label="Folders and keys">
         <thead>
@@ -110,7 +118,7 @@ function Facts({ entry: { bytes, lastModified, expiresAt } }: { readonly entry: 
     <>
       <td class="num">{bytes !== undefined && formatBytes(bytes)}</td>
       <td class="num written muted">{lastModified !== undefined && formatTime(lastModified)}</td>
-      <td class="num expires" title={expiresAt && formatFromNow(expiresAt)}>
+      <td class="num expires">
         {expiresAt === undefined
           ? lastModified !== undefined && <span class="muted">never</span>
           : formatTime(expiresAt)}

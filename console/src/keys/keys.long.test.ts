@@ -240,6 +240,7 @@ describe.skipIf(NO_CHROMIUM)("the console's keys", () => {
       .toBe(1);
     const [download] = await Promise.all([page.waitForEvent('download'), button(page, 'Download').click()]);
     expect(Buffer.concat(await (await download.createReadStream()).toArray())).toEqual(buffer);
+    expect(download.suggestedFilename()).toBe('blob.gif');
   });
 
   it.each([
@@ -304,6 +305,9 @@ describe.skipIf(NO_CHROMIUM)("the console's keys", () => {
     await expectToFit(page, 'keys-siblings');
     expect((await siblings.first().boundingBox())?.y).toBe((await siblings.last().boundingBox())?.y);
     await button(siblings.filter({ hasText: 'cake' }), 'Keep this one').click();
+    await page.getByRole('dialog').getByText('discard 1 other sibling?').waitFor();
+    await expectToFit(page, 'keys-keep');
+    await button(page, 'Discard the others').click();
     await page.getByText('The value is saved.').waitFor();
     expect(await stored('carts', 'alice')).toEqual(['["cake"]']);
     expect((await raw.get('carts', 'alice')).siblings[0]?.meta).toEqual({ device: '8' });
@@ -322,6 +326,7 @@ describe.skipIf(NO_CHROMIUM)("the console's keys", () => {
     await raw.put('carts', 'bob', 'new', { context });
     const page = await open(linkTo({ bucket: 'carts', key: 'bob' }));
     await button(page, 'Keep the delete').click();
+    await button(page, 'Discard the others').click();
     await page.getByText('The key is deleted.').waitFor();
     expect(await stored('carts', 'bob')).toEqual([]);
   });
@@ -333,8 +338,9 @@ describe.skipIf(NO_CHROMIUM)("the console's keys", () => {
     await page.getByRole('link', { name: 'Properties' }).click();
     const choose = (name: string, value: string) =>
       page.getByLabel(name, { exact: true }).selectOption(value);
-    const saved = async (message: string): Promise<unknown> => {
+    const saved = async (message: string, confirmation?: string): Promise<unknown> => {
       await button(page, 'Save the properties').click();
+      if (confirmation !== undefined) await button(page, confirmation).click();
       await page.getByText(message).waitFor();
       return (await raw.getBucket('sessions')).properties;
     };
@@ -345,7 +351,11 @@ describe.skipIf(NO_CHROMIUM)("the console's keys", () => {
     await choose('reconcile', 'lww');
     await choose('w', '3');
     await choose('r', '');
-    expect(await saved('The properties are saved.')).toEqual({ ttlSeconds: 7_200, reconcile: 'lww', w: 3 });
+    expect(await saved('The properties are saved.', 'Keep only the latest')).toEqual({
+      ttlSeconds: 7_200,
+      reconcile: 'lww',
+      w: 3,
+    });
     await expect.poll(() => page.getByLabel('ttlSeconds', { exact: true }).inputValue(), PATIENCE).toBe('2');
     await expectToFit(page, 'keys-properties');
   });
@@ -426,6 +436,69 @@ describe.skipIf(NO_CHROMIUM)("the console's keys", () => {
     await expectPage(240, 250);
   });
 
+  it('the row of a key stays in view when the key opens, and when it closes on a phone', async () => {
+    await Promise.all(Array.from({ length: 50 }, (_, at) => raw.put('tall', `k${100 + at}`, '')));
+    const page = await open(linkTo({ bucket: 'tall' }));
+    const last = page.getByRole('link', { name: 'k149' });
+    const isInView = (): Promise<boolean> =>
+      last.evaluate((link) => {
+        const { x, y, height } = link.getBoundingClientRect();
+        return link.contains(document.elementFromPoint(x + 2, y + height / 2));
+      });
+    await last.click();
+    await button(page, 'Edit').waitFor();
+    expect(await isInView()).toBe(true);
+    await page.setViewportSize({ width: 375, height: 740 });
+    await page.getByRole('link', { name: 'Back to the list' }).click();
+    await expect.poll(isInView, PATIENCE).toBe(true);
+  });
+
+  it.each([
+    ['z/', []],
+    ['z:', []],
+    ['m/', Array.from({ length: 50 }, (_, at) => `z${at}`)],
+  ])('the folder %s shows although a page of plain keys precedes it', async (folder, later) => {
+    const bucket = `late ${folder}`;
+    const keys = Array.from({ length: 55 }, (_, at) => [`a${at}`, `${folder}${at}`]).flat();
+    await Promise.all([...keys, ...later].map((key) => raw.put(bucket, key, '', { w: 'all' })));
+    const page = await open(linkTo({ bucket }));
+    await button(page, 'Next').click();
+    await page.getByRole('link', { name: 'a9', exact: true }).waitFor();
+    expect(await page.locator('.folder').allTextContents()).toEqual([folder]);
+  });
+
+  it('Enter opens the bucket that the filter shows, and a link opens the name as typed', async () => {
+    await raw.setBucket('baskets', { r: 1 });
+    const page = await open(linkTo({}));
+    await field(page, 'Bucket').fill('basket');
+    await page.getByRole('link', { name: 'baskets' }).waitFor();
+    expect(await page.getByRole('link', { name: 'basket', exact: true }).getAttribute('href')).toMatch(
+      /=basket$/,
+    );
+    await expectToFit(page, 'keys-filtered');
+    await page.keyboard.press('Enter');
+    await page.getByRole('navigation', { name: 'Folders' }).waitFor();
+    expect(await page.getByRole('heading', { level: 1 }).textContent()).toBe('baskets');
+  });
+
+  it('a joiner shows as a box only where it is no part of an emoji or a word', async () => {
+    const whole = ['می\u200Cخواهم', '👩🏽\u200D💻 at work'];
+    for (const key of ['ad\u200Dmin', ...whole]) await raw.put('joined', key, '');
+    const page = await open(linkTo({ bucket: 'joined' }));
+    await expect.poll(() => listed(page), PATIENCE).toEqual(['adU+200Dmin', ...whole]);
+  });
+
+  it('metadata is written and shown as UTF-8', async () => {
+    const asHeader = (text: string): string => Buffer.from(text).toString('latin1');
+    await raw.put('authors', 'k', 'v', { meta: { author: asHeader('Zoë') } });
+    const page = await open(linkTo({ bucket: 'authors', key: 'k' }));
+    await page.getByText('author: Zoë').waitFor();
+    await button(page, 'Edit').click();
+    await field(page, 'Metadata').fill('author: Noël 東京');
+    await save(page);
+    expect((await raw.get('authors', 'k')).siblings[0]?.meta).toEqual({ author: asHeader('Noël 東京') });
+  });
+
   it("the replicas' answers show equal digests, and then the owner that is down", async () => {
     await raw.put('users', 'carol', 'x', { w: 'all' });
     const page = await open(linkTo({ bucket: 'users', key: 'carol' }));
@@ -445,7 +518,15 @@ describe.skipIf(NO_CHROMIUM)("the console's keys", () => {
     await expectToFit(page, 'keys-replica-down');
     expect(await page.getByText('This may be stale.').count()).toBe(0);
 
+    await button(page, 'Edit').click();
     await cluster.stopReplica('storage-2');
+    await button(page, 'Save').click();
+    const failure = await page.getByRole('alert').filter({ hasText: 'Could not save' }).innerText();
+    expect(failure).toMatch(
+      / but 1 [a-z ]+\. (This request changed nothing|The change may)[^.]*\. Trace \w+\s*$/,
+    );
+    await expectToFit(page, 'keys-save-failed');
+    await button(page, 'Cancel').click();
     await button(page, 'Reload').click();
     await page.getByText(/Could not (load|refresh) the key/).waitFor();
     await page.getByText(/2 replicas.* but 1 /).waitFor();

@@ -36,7 +36,54 @@ describe.skipIf(NO_CHROMIUM)("the live updates of the console's keys", () => {
     expect(await draft.inputValue()).toBe('mine');
     expect(await page.locator('.value').count()).toBe(0);
     await page.getByRole('button', { name: 'Cancel' }).click();
+    await page.getByRole('button', { name: 'Discard the draft' }).click();
     await expectTexts(page, '.value pre', ['theirs']);
+  });
+
+  it('the time left counts down, in the value and in the editor', async () => {
+    await circlet.raw.put('timed', 'k', 'v', { ttlSeconds: 3_000 });
+    const page = await open(linkTo('bucket=timed&key=k'));
+    await page.getByText(/\(in \d+ minutes\)/).waitFor();
+    const { expiresAt = '' } = (await circlet.raw.get('timed', 'k')).siblings[0] ?? {};
+    await page.clock.setFixedTime(Date.parse(expiresAt) - 80_000);
+    await page.getByText('(in 80 seconds)').waitFor();
+    await page.getByRole('button', { name: 'Edit', exact: true }).click();
+    await page.getByPlaceholder(/unchanged: expires in \d+ seconds/).waitFor();
+    await page.clock.setFixedTime(Date.parse(expiresAt) + 60_000);
+    await page.getByPlaceholder('run out: enter a new TTL').waitFor();
+  });
+
+  it('an open key goes when it expires', async () => {
+    await circlet.raw.put('timed', 'brief', 'v');
+    const page = await open(linkTo('bucket=timed&key=brief'));
+    await expectTexts(page, '.value pre', ['v']);
+    await circlet.raw.touch('timed', 'brief', { ttlSeconds: 4 });
+    await page.getByText('This key has no value.').waitFor();
+  });
+
+  it('a key that cannot be read is not called live, and its error goes with the cause', async () => {
+    await circlet.raw.put('outage', 'k', 'v');
+    const page = await open(linkTo('bucket=outage&key=k'));
+    await expectTexts(page, '.live', ['live', 'live']);
+    await page.route('**/v1/kv/outage/k*', (route) => route.abort());
+    await page.getByRole('button', { name: 'Reload' }).click();
+    await expectTexts(page, '.live', ['live', 'out of date']);
+    await page.unrouteAll();
+    await expectTexts(page, '.live', ['live', 'live']);
+    expect(await page.getByRole('alert').count()).toBe(0);
+  });
+
+  it('Cancel ends the error of a refused expiry, and the pause', async () => {
+    await circlet.raw.put('refused', 'k', 'v');
+    const page = await open(linkTo('bucket=refused&key=k'));
+    await page.getByRole('button', { name: 'Change the expiry' }).click();
+    await page.getByLabel('Time to live', { exact: true }).fill('9999');
+    await page.getByLabel('Unit of Time to live').selectOption('days');
+    await page.getByRole('button', { name: 'Set the expiry' }).click();
+    await page.getByText('An expiry can be at most 3,660 days away.').waitFor();
+    await page.getByRole('button', { name: 'Cancel' }).click();
+    await expectTexts(page, '.live', ['live', 'live']);
+    expect(await page.getByRole('alert').count()).toBe(0);
   });
 
   it('a list whose folders hold too much gives up its watch, and polls', async () => {

@@ -1,6 +1,6 @@
 import type { RawClient } from '@circlet/client/index.ts';
 import type { VNode } from 'preact';
-import { useEffect, useRef, useState } from 'preact/hooks';
+import { useEffect, useMemo, useRef, useState } from 'preact/hooks';
 import { useSession } from '../shell/session.ts';
 import { Badge } from '../ui/parts.tsx';
 import type { KeySpace } from './address.ts';
@@ -25,6 +25,8 @@ interface LiveProps {
   readonly range: Range;
   /** The user is at work on what the page shows, so it must not change. */
   readonly isPaused: boolean;
+  /** The last refresh failed. A watch can seem well for a long time after that. */
+  readonly hasFailed: boolean;
   /** The keys are known to be too many for a watch. */
   readonly isLarge?: boolean;
   /** Called when the keys may have changed. */
@@ -32,7 +34,7 @@ interface LiveProps {
 }
 
 /** Keeps a view up to date while its tab is visible, with a watch if it can and by polling otherwise, and says which. */
-export function Live({ range, isPaused, isLarge = false, refresh }: LiveProps): VNode {
+export function Live({ range, isPaused, hasFailed, isLarge = false, refresh }: LiveProps): VNode {
   const { circlet, may } = useSession();
   const [isLive, setLive] = useState(false);
   const latest = useRef(refresh);
@@ -64,11 +66,33 @@ export function Live({ range, isPaused, isLarge = false, refresh }: LiveProps): 
       class="live"
       title={isPaused ? 'Updates resume when you are done.' : 'This view updates by itself.'}
     >
-      <Badge tone={isLive ? 'good' : 'info'}>
-        {isPaused ? 'paused' : isLive ? 'live' : `every ${POLL_MS / 1000} s`}
-      </Badge>
+      {hasFailed ? (
+        <Badge tone="warn">out of date</Badge>
+      ) : (
+        <Badge tone={isLive ? 'good' : 'info'}>
+          {isPaused ? 'paused' : isLive ? 'live' : `every ${POLL_MS / 1000} s`}
+        </Badge>
+      )}
     </span>
   );
+}
+
+/**
+ * A watch does not report that a value has expired. This refreshes when the first of the loaded values does, or after
+ * `waitSecondsMax`, unless the view is paused.
+ */
+export function useRefreshAtExpiry(
+  values: readonly { readonly ttlSeconds?: number | undefined }[] | undefined,
+  refresh: () => void,
+  { isPaused, waitSecondsMax = 86_400 }: { readonly isPaused: boolean; readonly waitSecondsMax?: number },
+): void {
+  const loadedAtMs = useMemo(() => Date.now(), [values]);
+  useEffect(() => {
+    if (values === undefined || isPaused) return undefined;
+    const seconds = Math.min(waitSecondsMax, ...values.map(({ ttlSeconds }) => ttlSeconds ?? Infinity));
+    const timer = setTimeout(refresh, loadedAtMs + Math.max(1, seconds) * 1000 - Date.now());
+    return () => clearTimeout(timer);
+  }, [values, isPaused]);
 }
 
 async function follow(

@@ -1,16 +1,21 @@
 import type { VNode } from 'preact';
 import { Notice } from '../ui/parts.tsx';
 
-/** Characters that have no glyph, that reorder their neighbours, or that HTML would collapse or trim. */
-const INVISIBLE = /([\p{Cc}\p{Cf}\p{Zl}\p{Zp}]|^ | $)/u;
+/** Has a glyph, and does not reorder its neighbours. HTML would trim a space at either end. */
+const VISIBLE = String.raw`[^\p{Cc}\p{Cf}\p{Zl}\p{Zp} ]|(?<!^) (?!$)`;
+/** In Persian and in the scripts of India, a joiner or non-joiner within a word is a part of its spelling. */
+const JOINER = String.raw`(?<=\p{sc=Arabic}|[\u0900-\u0DFF])[\u200C\u200D](?=\p{L})`;
+/** A run of text that shows as it is, or else one invisible character. */
+const PART = new RegExp(String.raw`(?<shown>(?:\p{RGI_Emoji}|${JOINER}|${VISIBLE})+)|.`, 'gsv');
 
 /** A bucket name, key or header value, with invisible characters spelt out so that different names look different. */
 export function Name({ text }: { readonly text: string }): VNode {
   return (
     <bdi class="name">
-      {text
-        .split(INVISIBLE)
-        .map((part, at) => (at % 2 === 0 ? part : <span class="escape">{escapeOf(part)}</span>))}
+      {Array.from(
+        text.matchAll(PART),
+        ({ 0: part, groups }) => groups?.['shown'] ?? <span class="escape">{escapeOf(part)}</span>,
+      )}
     </bdi>
   );
 }

@@ -1,37 +1,57 @@
 import type { VNode } from 'preact';
-import { useState } from 'preact/hooks';
 import { Link, navigate } from '../shell/router.tsx';
 import { useSession } from '../shell/session.ts';
 import { Card, Notice } from '../ui/parts.tsx';
 import { type KeysAddress, keysHref, kindOf } from './address.ts';
-import { EMPTY_DRAFT, type Version } from './draft.ts';
+import { type Draft, EMPTY_DRAFT, type Version } from './draft.ts';
 import { Editor } from './editor.tsx';
-import { createKey } from './store.ts';
+import { useKeptDraft } from './kept-drafts.ts';
+import { whyNoEditor } from './rights.ts';
+import { putKey } from './store.ts';
 
 interface NewKeyProps {
   readonly address: KeysAddress;
   readonly onWritten: () => void;
 }
 
+interface Fields {
+  readonly key: string;
+  readonly atomic: boolean;
+  readonly draft: Draft;
+}
+
 export function NewKey({ address, onWritten }: NewKeyProps): VNode {
-  const { circlet } = useSession();
-  const [key, setKey] = useState(address.prefix);
-  const [atomic, setAtomic] = useState(address.atomic);
-  const name = { bucket: address.bucket, atomic, key };
+  const session = useSession();
+  const { bucket } = address;
+  const kept = useKeptDraft<Fields>(keysHref({ bucket, view: 'new' }));
+  const fields = kept.value ?? { key: address.prefix, atomic: address.atomic, draft: EMPTY_DRAFT };
+  const change = (changed: Partial<Fields>): void => kept.set({ ...fields, ...changed });
+  const { key, atomic } = fields;
+  const name = { bucket, atomic, key };
   // A cursor and a search belong to the list of one kind.
   const link = keysHref(atomic === address.atomic ? { ...address, key, view: '' } : name);
-  const save = async (version: Version): Promise<void> => {
-    await createKey(circlet.raw, name, version);
-    onWritten();
-    navigate(link);
+  const leave = (to: string): void => {
+    kept.set(undefined);
+    navigate(to);
   };
+  const save = async (version: Version, unanswered: readonly Version[]): Promise<void> => {
+    await putKey(session.circlet.raw, name, undefined, version, unanswered);
+    onWritten();
+    leave(link);
+  };
+  const title = `New ${kindOf(name)} key`;
+  const refusal = whyNoEditor(session, bucket);
+  if (refusal !== undefined) return <Card title={title} hint={refusal} />;
   return (
-    <Card title={`New ${kindOf(name)} key`}>
+    <Card title={title}>
       <Editor
-        initial={EMPTY_DRAFT}
+        draft={fields.draft}
+        onChange={(draft) => change({ draft })}
+        kept={kept}
+        stored={[]}
         saveLabel="Create"
         save={save}
-        cancel={() => navigate(keysHref({ ...address, view: '' }))}
+        cancel={() => leave(keysHref({ ...address, view: '' }))}
         basis={link}
         conflict={
           <Notice tone="bad" title="Nothing was written, because this key already has a value.">
@@ -43,7 +63,7 @@ export function NewKey({ address, onWritten }: NewKeyProps): VNode {
           Kind
           <select
             value={kindOf(name)}
-            onChange={({ currentTarget }) => setAtomic(currentTarget.value === 'atomic')}
+            onChange={({ currentTarget }) => change({ atomic: currentTarget.value === 'atomic' })}
           >
             <option value="ordinary">Ordinary: keeps concurrent writes</option>
             <option value="atomic">Atomic: always has one value</option>
@@ -51,7 +71,7 @@ export function NewKey({ address, onWritten }: NewKeyProps): VNode {
         </label>
         <label class="field">
           Key
-          <input required value={key} onInput={({ currentTarget }) => setKey(currentTarget.value)} />
+          <input required value={key} onInput={({ currentTarget }) => change({ key: currentTarget.value })} />
         </label>
       </Editor>
     </Card>

@@ -2,6 +2,7 @@ import type { BucketInfo, BucketProperties, BucketPropertyChanges } from '@circl
 import type { ComponentChildren, VNode } from 'preact';
 import { useState } from 'preact/hooks';
 import { useSession } from '../shell/session.ts';
+import { Confirm } from '../ui/confirm.tsx';
 import { useAction, useLoad } from '../ui/load.ts';
 import { Card, Notice } from '../ui/parts.tsx';
 import { Failure, Loaded } from '../ui/states.tsx';
@@ -21,7 +22,9 @@ export function Properties({ bucket }: { readonly bucket: string }): VNode {
   );
   const saving = useAction();
   const [isSaved, setSaved] = useState(false);
+  const [asked, ask] = useState<Changes>();
   const save = async (changes: Changes): Promise<void> => {
+    ask(undefined);
     setSaved(false);
     // The coordinator checks the values, and says what it accepts.
     await circlet.raw.updateBucket(bucket, changes as BucketPropertyChanges);
@@ -39,10 +42,21 @@ export function Properties({ bucket }: { readonly bucket: string }): VNode {
             key={info.version}
             info={info}
             replicas={replicas}
-            save={(changes) => saving.isBusy || saving.run(() => save(changes))}
+            save={(changes) =>
+              saving.isBusy || (changes.reconcile === 'lww' ? ask(changes) : saving.run(() => save(changes)))
+            }
           />
         )}
       </Loaded>
+      {asked && (
+        <Confirm
+          action="Keep only the latest"
+          confirm={() => saving.run(() => save(asked))}
+          cancel={() => ask(undefined)}
+        >
+          With lww, the keys of this bucket lose all concurrent values but the latest.
+        </Confirm>
+      )}
       {saving.error && <Failure title="Could not save the properties." error={saving.error} />}
       {isSaved && (
         <Notice tone="good" title="The properties are saved.">

@@ -2,9 +2,11 @@ import type { ReadResult, Sibling } from '@circlet/client/index.ts';
 import type { VNode } from 'preact';
 import { plural } from '../ui/format.ts';
 import { Notice } from '../ui/parts.tsx';
+import type { KeyName } from './address.ts';
 import { Value } from './value.tsx';
 
 interface SiblingsProps {
+  readonly name: KeyName;
   readonly read: ReadResult;
   /** Undefined while the user cannot resolve the siblings. */
   readonly resolve:
@@ -13,7 +15,7 @@ interface SiblingsProps {
 }
 
 /** The concurrent versions of a key, side by side. */
-export function Siblings({ read: { siblings, omitted, conflict }, resolve }: SiblingsProps): VNode {
+export function Siblings({ name, read: { siblings, omitted, conflict }, resolve }: SiblingsProps): VNode {
   return (
     <>
       <Notice tone="warn" title={`This key has ${plural(siblings.length + omitted, 'sibling')}.`}>
@@ -31,7 +33,7 @@ export function Siblings({ read: { siblings, omitted, conflict }, resolve }: Sib
             {sibling.deleted ? (
               <p class="muted value">This sibling is a delete.</p>
             ) : (
-              <Value sibling={sibling} />
+              <Value name={name} sibling={sibling} />
             )}
             {resolve && (
               <div class="row">

@@ -7,10 +7,11 @@ import {
   type RawClient,
   type RawPutOptions,
   type ReadResult,
+  type Sibling,
   type WriteResult,
 } from '@circlet/client/index.ts';
 import type { KeyName, KeysAddress, KeySpace } from './address.ts';
-import type { Version } from './draft.ts';
+import { isStoredAs, type Version } from './draft.ts';
 import { DELIMITERS, delimiterOf } from './folders.ts';
 
 /** The requests of the Keys page. Every write of one key names the read that it is based on. */
@@ -42,14 +43,8 @@ export async function listKeys(
   { mayRead, signal }: { readonly mayRead: boolean; readonly signal: AbortSignal },
 ): Promise<Listing> {
   const common = { atomic, prefix, signal };
-  // Every page of a prefix samples the same keys, so all get the same folders.
   const delimiter =
-    folders === ''
-      ? delimiterOf(
-          (await raw.keyPage(bucket, { ...common, limit: PAGE_KEYS, r: atomic ? undefined : 1 })).keys,
-          prefix,
-        )
-      : DELIMITERS.find((each) => each === folders);
+    folders === '' ? await likelyDelimiter(raw, bucket, common) : DELIMITERS.find((each) => each === folders);
   const options: KeyPageOptions = {
     ...common,
     delimiter,
@@ -64,6 +59,25 @@ export async function listKeys(
     throw error;
   });
   return listing?.missing === 0 ? listing : await fullPage(raw, bucket, { ...options, r: 1 });
+}
+
+/**
+ * Samples the first keys, and then the last ones, so that every page of a prefix gets the same folders. If neither
+ * have any, those in between may still have the usual ones.
+ */
+async function likelyDelimiter(
+  raw: RawClient,
+  bucket: string,
+  options: KeyPageOptions & { readonly prefix: string },
+): Promise<string> {
+  const sample = { ...options, limit: PAGE_KEYS, r: options.atomic ? undefined : 1 };
+  for (const reverse of [false, true]) {
+    const { keys, cursor } = await raw.keyPage(bucket, { ...sample, reverse });
+    const delimiter = delimiterOf(keys, options.prefix);
+    if (delimiter !== undefined) return delimiter;
+    if (cursor === undefined) break;
+  }
+  return '/';
 }
 
 /** Follows cursors until a page is full, since the API may return a short or empty one before the end. */
@@ -126,23 +140,32 @@ export function stateOf({ siblings }: ReadResult): string {
   return siblings.map(({ etag, expiresAt }) => `${etag} ${expiresAt}`).join();
 }
 
+/**
+ * Replaces what `read` found, or creates the key if there is no read. Fails with `precondition_failed` if the key has
+ * changed, unless it now holds one of the user's earlier attempts, which are `unanswered`.
+ */
 export async function putKey(
   raw: RawClient,
   name: KeyName,
-  read: ReadResult,
+  read: ReadResult | undefined,
   version: Version,
+  unanswered: readonly Version[],
 ): Promise<WriteResult> {
+  const { bucket, key, atomic } = name;
   const { value, ttlSeconds, keepsExpiry, ...fields } = version;
   // A touch since the read leaves the tag alone, and must survive. Siblings each have an expiry of their own.
-  const expiry = keepsExpiry && read.siblings.length === 1 ? { keepTtl: true } : { ttlSeconds };
-  const basis = await basedOn(raw, name, read);
-  return await raw.put(name.bucket, name.key, value, { ...fields, ...expiry, ...basis });
-}
-
-/** Fails with `precondition_failed` if the key has a value. */
-export async function createKey(raw: RawClient, name: KeyName, version: Version): Promise<WriteResult> {
-  const { value, keepsExpiry: _, ...fields } = version;
-  return await raw.put(name.bucket, name.key, value, { ...fields, ...(await whileAbsent(raw, name)) });
+  const expiry = keepsExpiry && read?.siblings.length === 1 ? { keepTtl: true } : { ttlSeconds };
+  try {
+    const basis = await (read ? basedOn(raw, name, read) : whileAbsent(raw, name));
+    return await raw.put(bucket, key, value, { ...fields, ...expiry, ...basis });
+  } catch (error) {
+    if (!isConflict(error) || unanswered.length === 0) throw error;
+    const current = await raw.get(bucket, key, { atomic });
+    const isOwn = (sibling: Sibling): boolean => unanswered.some((each) => isStoredAs(each, sibling));
+    if (current.siblings.length === 0 || current.omitted > 0 || !current.siblings.every(isOwn)) throw error;
+    // The expiry to keep is no longer that of the first read.
+    return await putKey(raw, name, current, { ...version, keepsExpiry: false }, []);
+  }
 }
 
 export async function deleteKey(raw: RawClient, name: KeyName, read: ReadResult): Promise<WriteResult> {

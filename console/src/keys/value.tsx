@@ -1,10 +1,13 @@
 import type { Sibling } from '@circlet/client/index.ts';
 import type { VNode } from 'preact';
 import { useMemo, useState } from 'preact/hooks';
-import { formatBytes, formatFromNow, formatTime } from '../ui/format.ts';
+import { formatBytes, formatTime } from '../ui/format.ts';
+import { FromNow } from '../ui/from-now.tsx';
 import { Empty } from '../ui/states.tsx';
+import type { KeyName } from './address.ts';
 import { ColouredJson } from './coloured-json.tsx';
-import { hexDump, imageUrlOf, indentJson, isJson, isJsonType, textOf } from './formats.ts';
+import { fileNameOf, hexDump, imageUrlOf, indentJson, isJson, isJsonType, textOf } from './formats.ts';
+import { metaTextOf } from './metadata.ts';
 import { Name } from './names.tsx';
 
 type Format = 'Image' | 'JSON' | 'Text' | 'Bytes';
@@ -13,7 +16,7 @@ type Format = 'Image' | 'JSON' | 'Text' | 'Bytes';
 const SHOWN_AT_FIRST = 20_000;
 
 /** One version of a key: its value, in each format that fits it, and what is stored with it. */
-export function Value({ sibling }: { readonly sibling: Sibling }): VNode {
+export function Value({ name, sibling }: { readonly name: KeyName; readonly sibling: Sibling }): VNode {
   const formats = useMemo(() => formatsOf(sibling), [sibling]);
   const [chosen, choose] = useState<Format>();
   const format = formats.find((each) => each === chosen) ?? formats[0] ?? 'Bytes';
@@ -33,7 +36,11 @@ export function Value({ sibling }: { readonly sibling: Sibling }): VNode {
             </button>
           ))}
         </div>
-        <button type="button" class="small" onClick={() => download(sibling.value)}>
+        <button
+          type="button"
+          class="small"
+          onClick={() => download(sibling.value, fileNameOf(name.key, sibling.contentType))}
+        >
           Download
         </button>
       </div>
@@ -110,14 +117,22 @@ function Facts({ sibling }: { readonly sibling: Sibling }): VNode {
         </>
       )}
       <dt>Expires</dt>
-      <dd>{expiresAt === undefined ? 'never' : `${formatTime(expiresAt)} (${formatFromNow(expiresAt)})`}</dd>
+      <dd>
+        {expiresAt === undefined ? (
+          'never'
+        ) : (
+          <>
+            {formatTime(expiresAt)} (<FromNow time={expiresAt} />)
+          </>
+        )}
+      </dd>
       {Object.keys(meta).length > 0 && (
         <>
           <dt>Metadata</dt>
           <dd>
             {Object.entries(meta).map(([name, text]) => (
               <div key={name}>
-                <Name text={name} />: <Name text={text} />
+                <Name text={name} />: <Name text={metaTextOf(text)} />
               </div>
             ))}
           </dd>
@@ -127,9 +142,9 @@ function Facts({ sibling }: { readonly sibling: Sibling }): VNode {
   );
 }
 
-/** Neither the type nor the file name comes from the value, so no browser opens the file as a page. */
-function download(bytes: Uint8Array): void {
+/** The type does not come from the value, so no browser opens the file as a page. */
+function download(bytes: Uint8Array, fileName: string): void {
   const url = URL.createObjectURL(new Blob([bytes.slice()], { type: 'application/octet-stream' }));
-  Object.assign(document.createElement('a'), { href: url, download: 'value.bin' }).click();
+  Object.assign(document.createElement('a'), { href: url, download: fileName }).click();
   URL.revokeObjectURL(url);
 }

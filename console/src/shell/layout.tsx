@@ -1,6 +1,7 @@
 import type { ConsoleSettings } from '@circlet/shared/api/console.ts';
 import type { ComponentType, VNode } from 'preact';
 import { useEffect, useErrorBoundary, useRef } from 'preact/hooks';
+import { SignOut } from '../keys/sign-out.tsx';
 import { PageHeader } from '../ui/parts.tsx';
 import { Failure } from '../ui/states.tsx';
 import { useSteadyFocus } from './focus.ts';
@@ -56,9 +57,7 @@ export function Layout({ pages, onSignOut }: LayoutProps): VNode {
         {settings.needsToken && (
           <span class="row account">
             <span class="muted">{name}</span>
-            <button type="button" class="small" onClick={onSignOut}>
-              Sign out
-            </button>
+            <SignOut onSignOut={onSignOut} />
           </span>
         )}
       </header>

@@ -11,7 +11,7 @@ export function storeToken(token: string | undefined): void {
 }
 
 /** A browser that blocks site data has no storage. The token then lasts until the page reloads. */
-function storage(): Storage | undefined {
+export function storage(): Storage | undefined {
   try {
     return sessionStorage;
   } catch (error) {
