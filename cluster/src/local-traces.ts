@@ -6,7 +6,7 @@ import { wallOriginMs } from '@circlet/otel/traces/wall-origin.ts';
 import { processTracer, traceWith } from '@circlet/otel/traces/tracing.ts';
 import { TraceStore } from './trace-viewer/trace-store.ts';
 
-/** The console polls these routes, and their traces of one span would push out all others. */
+/** The console polls these routes, and their traces of one span would push out all others. Only failures are kept. */
 const POLLED = /^\/(?:v1\/cluster|v1\/access|v1\/usage|healthz)/;
 
 /**
@@ -34,6 +34,7 @@ export async function startLocalTraces(
     sampler.warnIfInvalid(createLogger({ role: 'traces', level: 'warn', destination: process.stderr }));
   traceWith({
     sampler,
+    onOpen: (span) => store.open(span.spanId, () => shownSpanOf(span, performance.now(), service)),
     end(span, endedMs = performance.now()) {
       if (!isPoll(span)) store.add(shownSpanOf(span, endedMs, service));
       sdk?.end(span, endedMs);
@@ -50,7 +51,7 @@ async function startSdk(env: NodeJS.ProcessEnv): Promise<ReturnType<typeof proce
 
 function isPoll({ attributes }: Span): boolean {
   const route = attributes['http.route'];
-  return typeof route === 'string' && POLLED.test(route);
+  return typeof route === 'string' && POLLED.test(route) && attributes['circlet.trouble'] !== 'failed';
 }
 
 function shownSpanOf(span: Span, endedMs: number, service: string): TraceSpan {

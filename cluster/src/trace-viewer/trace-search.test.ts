@@ -40,6 +40,26 @@ it('the store keeps fewer traces if they are large, and only a part of a huge on
   expect(store.trace('59')).toHaveLength(1_000);
 });
 
+const failed = (id: string, code: string): TraceSpan =>
+  span(id, id, { attributes: { ...status.attributes, 'circlet.trouble': 'failed', 'error.type': code } });
+
+it('newer traces do not push out the latest three failures of each kind', () => {
+  const store = new TraceStore(5);
+  store.add(failed('t', 'timeout'));
+  for (const id of ['a', 'b', 'c', 'd']) store.add(failed(id, 'quorum_unavailable'));
+  for (let i = 0; i < 10; i++) store.add(span(`${i}`, 'a'));
+  expect(store.all().map(([first]) => first?.traceId)).toEqual(['9', 'd', 'c', 'b', 't']);
+});
+
+it('a trace has its open spans, and each only once after it has ended', () => {
+  const store = storeOf(span('1', 'a'));
+  store.open('b', () => span('1', 'b'));
+  store.open('c', () => span('2', 'c'));
+  expect(store.trace('1').map(({ isOpen }) => isOpen)).toEqual([undefined, true]);
+  store.add(span('1', 'b'));
+  expect(store.trace('1').map(({ isOpen }) => isOpen)).toEqual([undefined, undefined]);
+});
+
 it.each([
   ['', ['1', '2']],
   ['2', ['2']],

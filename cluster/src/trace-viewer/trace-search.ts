@@ -5,14 +5,14 @@ import {
   type TraceSpan,
   type TraceSummary,
 } from '@circlet/shared/api/dev.ts';
-import { isRequest, type TraceStore } from './trace-store.ts';
+import { isRequest, problemOf, type TraceStore } from './trace-store.ts';
 
 const LISTED_MAX = 100;
 
 /**
  * Returns the newest traces that match every word of `query`. A word matches the beginning of the id or the
- * status, or a part of a bucket's or a span's name. If a caller's trace has several requests, the first that matches
- * stands for it.
+ * status, or a part of the problem code or of a bucket's or a span's name. If a caller's trace has several requests,
+ * the first that matches stands for it.
  */
 export function searchTraces(store: TraceStore, query: string, withConsole = false): TraceList {
   const words = query.toLowerCase().split(' ');
@@ -49,6 +49,7 @@ function isMatch(root: TraceSpan, word: string): boolean {
   return (
     root.traceId.startsWith(word) ||
     String(statusOf(root) ?? '').startsWith(word) ||
+    (problemOf(root) ?? '').includes(word) ||
     bucketsOf(root).some((bucket) => bucket.toLowerCase().includes(word))
   );
 }
@@ -72,6 +73,7 @@ function summaryOf(spans: readonly TraceSpan[], root: TraceSpan | undefined): Tr
     startMs: root.startMs,
     durationMs: root.endMs - root.startMs,
     status: statusOf(root),
+    problem: problemOf(root),
     spans: spans.length,
     failedSpans: spans.filter(({ error }) => error !== undefined).length,
     hasHint: spans.some(({ attributes }) => attributes['circlet.hint'] === true),

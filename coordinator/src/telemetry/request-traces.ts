@@ -133,8 +133,10 @@ export class RequestTraces implements HostObserver<unknown, unknown> {
   onCommit(): void {}
 
   private startOperation(parent: Span, report: OperationReport): TracedOperation {
+    const span = begin(operationName(report), SpanKind.INTERNAL, parent, quorumAttributes(report));
+    this.tracer.onOpen?.(span);
     return {
-      span: begin(operationName(report), SpanKind.INTERNAL, parent, quorumAttributes(report)),
+      span,
       report,
       isReportCurrent: true,
       calls: new Map(),
@@ -157,6 +159,7 @@ export class RequestTraces implements HostObserver<unknown, unknown> {
       parent,
       callAttributes(record, operation.report, attempt, operation.isMet),
     );
+    this.tracer.onOpen?.(span);
     const call = { id, span, timer: undefined };
     operation.calls.set(id, call);
     this.nextCall = call;

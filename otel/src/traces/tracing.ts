@@ -5,6 +5,8 @@ import type { Span } from './span.ts';
 /** The tracing interface for hosts: decides which requests to trace, and accepts finished spans. */
 export interface Tracer {
   readonly sampler: Sampler;
+  /** Learns of a span that may end long after its request's response, for a viewer that shows it meanwhile. */
+  onOpen?(span: Span): void;
   /**
    * Ends a span, which must not be changed or ended again. `endedMs` is from `performance.now()`, and
    * defaults to now.

@@ -66,6 +66,8 @@ export interface TraceSpan {
   readonly links: readonly string[];
   /** The status message, if the span failed. */
   readonly error: string | undefined;
+  /** The span has not ended, and `endMs` is the present. */
+  readonly isOpen?: true;
 }
 
 /** A trace, described by its root span. */
@@ -78,6 +80,8 @@ export interface TraceSummary {
   readonly durationMs: number;
   /** The HTTP status, or null for background work. */
   readonly status: number | null;
+  /** The code of the problem that the request got. */
+  readonly problem: string | undefined;
   readonly spans: number;
   readonly failedSpans: number;
   readonly hasHint: boolean;
