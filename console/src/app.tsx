@@ -2,6 +2,7 @@ import type { ConsoleSettings } from '@circlet/shared/api/console.ts';
 import { CircletError } from '@circlet/client/index.ts';
 import type { VNode } from 'preact';
 import { useEffect, useState } from 'preact/hooks';
+import { StreamNotice } from './break-it/stream.tsx';
 import { PAGES } from './pages.ts';
 import { Layout } from './shell/layout.tsx';
 import { loadSettings, openSession, SessionContext } from './shell/session.ts';
@@ -55,7 +56,9 @@ function Connected({ settings, token, signOut }: ConnectedProps): VNode {
   if (session.data === undefined) return <Waiting load={session} what="your rights" />;
   return (
     <SessionContext value={session.data}>
-      <Layout pages={PAGES} onSignOut={() => signOut()} />
+      <Layout pages={PAGES} onSignOut={() => signOut()}>
+        <StreamNotice />
+      </Layout>
     </SessionContext>
   );
 }

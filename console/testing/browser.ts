@@ -12,7 +12,7 @@ export const NO_CHROMIUM = executablePath === undefined;
 export const PATIENCE = { timeout: 60_000, interval: 100 };
 
 const DESKTOP = { viewport: { width: 1280, height: 800 }, colorScheme: 'light' } as const;
-const PHONE = { viewport: { width: 375, height: 740 }, colorScheme: 'dark' } as const;
+const PHONE = { viewport: { width: 360, height: 740 }, colorScheme: 'dark' } as const;
 
 /** Opens a URL in a new tab, which closes with the test. */
 export type Open = (url: string) => Promise<Page>;
@@ -29,7 +29,8 @@ export function browserForFile(): Open {
       executablePath: executablePath as string,
       args: ['--host-resolver-rules=MAP * ~NOTFOUND, EXCLUDE 127.0.0.1'],
     }));
-    const context = await browser.newContext(DESKTOP);
+    // The certificates of the tests are self-signed.
+    const context = await browser.newContext({ ...DESKTOP, ignoreHTTPSErrors: url.startsWith('https:') });
     context.setDefaultTimeout(PATIENCE.timeout);
     const page = await context.newPage();
     const faults = watchForFaults(page, new URL(url).origin);

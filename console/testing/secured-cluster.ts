@@ -1,9 +1,9 @@
 import { hash } from 'node:crypto';
-import { parseAccess } from '../../coordinator/src/auth/access-file.ts';
-import { Authenticator } from '../../coordinator/src/auth/authenticator.ts';
+import { type Access, parseAccess } from '../../coordinator/src/auth/access-file.ts';
+import { Authenticator, type Issuer } from '../../coordinator/src/auth/authenticator.ts';
 import type { Grant } from '../../coordinator/src/auth/principal.ts';
 import { CoordinatorPod } from '@circlet/coordinator/pod.ts';
-import { serveApi } from '@circlet/coordinator/serve.ts';
+import { type ApiOptions, serveApi } from '@circlet/coordinator/serve.ts';
 import { NO_RECONCILERS } from '@circlet/coordinator/service/buckets/reconcile.ts';
 import { embeddedClusterForFile } from '@circlet/cluster/testing/fixtures.ts';
 import { MemoryBus } from '@circlet/shared/io/memory-bus.ts';
@@ -11,7 +11,7 @@ import { readSecrets } from '@circlet/shared/io/secrets.ts';
 import { temporaryFolder } from '@circlet/shared/testing/temporary-folder.ts';
 import { join } from 'node:path';
 import type { Page } from 'playwright-core';
-import { afterAll, vi } from 'vitest';
+import { afterAll, onTestFinished, vi } from 'vitest';
 import { PATIENCE } from './browser.ts';
 
 /** The grants of each token. The token named `shop` is `shop-token`. */
@@ -23,6 +23,8 @@ export interface SecuredCluster {
   /** A coordinator of the same cluster that needs none, for setting up data. */
   readonly openUrl: string;
   setTokens(tokens: Tokens): void;
+  /** Serves the API on another port until the test ends, and returns its URL. The role `shop-role` of an issuer has the grants of `shop`. */
+  listen(options: { readonly tls?: ApiOptions['tls']; readonly issuer?: Issuer }): Promise<string>;
 }
 
 const log = (): void => undefined;
@@ -44,26 +46,20 @@ export async function securedClusterForFile(tokens: Tokens): Promise<SecuredClus
     bytesMax: 64 * 1024 * 1024,
     siblingsMax: 1_000,
   });
-  const authenticator = new Authenticator({ monotonicMs: () => performance.now(), wallClockMs: Date.now });
-  const setTokens = (given: Tokens): void => {
-    const entries = Object.entries(given).map(([name, grants]) => ({
-      name,
-      sha256: hash('sha256', `${name}-token`, 'hex'),
-      grants,
-    }));
-    authenticator.adopt(parseAccess(JSON.stringify({ tokens: entries })));
-  };
-  setTokens(tokens);
-  const api = await serveApi({
-    pod,
-    secrets,
-    host: '127.0.0.1',
-    port: 0,
-    connectionsMax: 256,
-    reconcilers: NO_RECONCILERS,
-    log,
-    authenticator,
-  });
+  const serve = (authenticator: Authenticator, tls?: ApiOptions['tls']) =>
+    serveApi({
+      pod,
+      secrets,
+      host: '127.0.0.1',
+      port: 0,
+      connectionsMax: 256,
+      reconcilers: NO_RECONCILERS,
+      log,
+      authenticator,
+      tls,
+    });
+  const authenticator = authenticatorOf(tokens);
+  const api = await serve(authenticator);
   afterAll(async () => {
     await api.close(0);
     pod.stop();
@@ -72,7 +68,37 @@ export async function securedClusterForFile(tokens: Tokens): Promise<SecuredClus
     () => pod.cluster.ring !== undefined && api.health.ready().unusable === undefined,
     PATIENCE,
   );
-  return { url: `http://127.0.0.1:${api.port}`, openUrl: cluster.url, setTokens };
+  return {
+    url: `http://127.0.0.1:${api.port}`,
+    openUrl: cluster.url,
+    setTokens: (given) => authenticator.adopt(accessOf(given)),
+    listen: async ({ tls, issuer }) => {
+      const other = await serve(authenticatorOf(tokens, issuer), tls);
+      onTestFinished(() => other.close(0));
+      return `${tls ? 'https' : 'http'}://127.0.0.1:${other.port}`;
+    },
+  };
+}
+
+function authenticatorOf(tokens: Tokens, issuer?: Issuer): Authenticator {
+  const authenticator = new Authenticator({
+    monotonicMs: () => performance.now(),
+    wallClockMs: Date.now,
+    issuer,
+  });
+  authenticator.adopt(accessOf(tokens));
+  return authenticator;
+}
+
+function accessOf(given: Tokens): Access {
+  const entries = Object.entries(given);
+  const tokens = entries.map(([name, grants]) => ({
+    name,
+    sha256: hash('sha256', `${name}-token`, 'hex'),
+    grants,
+  }));
+  const roles = entries.map(([name, grants]) => ({ name: `${name}-role`, grants }));
+  return parseAccess(JSON.stringify({ tokens, roles }));
 }
 
 export async function signIn(page: Page, token: string): Promise<void> {

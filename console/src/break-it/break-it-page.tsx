@@ -1,21 +1,20 @@
 import { DEMO_BUCKET } from '@circlet/shared/api/dev.ts';
 import type { VNode } from 'preact';
-import { useEffect, useMemo } from 'preact/hooks';
 import { href, Link } from '../shell/router.tsx';
-import { useSession } from '../shell/session.ts';
 import { useAction, useLoad } from '../ui/load.ts';
 import { PageHeader } from '../ui/parts.tsx';
 import { Failure, Loaded } from '../ui/states.tsx';
-import { Experiments } from './experiments.ts';
 import { FreeControls } from './free-controls.tsx';
 import { Guide } from './guide.tsx';
 import { COPY_STATES, ReplicaCard } from './replica-card.tsx';
+import { useExperiments } from './use-experiments.ts';
 import './break-it.css';
 
 export function BreakItPage(): VNode {
   const experiments = useExperiments();
   const load = useLoad((signal) => experiments.look(signal), [experiments], { everyMs: 200 });
-  const { error, run } = useAction();
+  const isOut = load.error !== undefined;
+  const { error, run } = useAction([isOut]);
   return (
     <>
       <PageHeader title="Break it">
@@ -25,8 +24,8 @@ export function BreakItPage(): VNode {
       <Loaded load={load} what="the nodes">
         {(cluster) => (
           <>
-            <Guide experiments={experiments} />
-            {error && <Failure title="The node did not change." error={error} />}
+            <Guide isOut={isOut} />
+            {error && <Failure title="The request to change the node failed." error={error} />}
             <div class="replicas">
               {cluster.replicas.some(({ state }) => state === 'cut-off') && (
                 <>
@@ -50,18 +49,10 @@ export function BreakItPage(): VNode {
                 </span>
               ))}
             </p>
-            <FreeControls experiments={experiments} cluster={cluster} />
+            <FreeControls cluster={cluster} isOut={isOut} />
           </>
         )}
       </Loaded>
     </>
   );
-}
-
-/** Leaving the page ends the experiment that is running. */
-function useExperiments(): Experiments {
-  const { circlet } = useSession();
-  const leaving = useMemo(() => new AbortController(), []);
-  useEffect(() => () => leaving.abort(), [leaving]);
-  return useMemo(() => new Experiments(circlet, leaving.signal), [circlet, leaving]);
 }

@@ -5,8 +5,9 @@ import {
   type DevCluster,
   type ReplicaState,
 } from '@circlet/shared/api/dev.ts';
-import type { Circlet, ReadResult } from '@circlet/client/index.ts';
+import type { Circlet, ReadResult, RequestOptions } from '@circlet/client/index.ts';
 import { changeDev, readDev } from '../shell/dev-routes.ts';
+import { newTraceparent, type Session } from '../shell/session.ts';
 
 const POLL_MS = 150;
 const WAIT_MS = 60_000;
@@ -18,11 +19,13 @@ const TEXT = { contentType: 'text/plain' };
 export class Experiments {
   private readonly circlet: Circlet;
   private readonly signal: AbortSignal;
+  private readonly isTraced: boolean;
 
-  /** Everything stops when `signal` aborts. */
-  constructor(circlet: Circlet, signal: AbortSignal) {
+  /** Everything stops when the session ends. */
+  constructor({ circlet, ended, settings }: Session) {
     this.circlet = circlet;
-    this.signal = signal;
+    this.signal = ended;
+    this.isTraced = settings.localTraces;
   }
 
   look(signal = this.signal): Promise<DevCluster> {
@@ -102,7 +105,7 @@ export class Experiments {
 
   async deleteKeys(): Promise<void> {
     for (const key of [...DEMO_COUNTERS, DEMO_CART])
-      await this.circlet.raw.delete(DEMO_BUCKET, key, { signal: this.signal });
+      await this.circlet.raw.delete(DEMO_BUCKET, key, this.asApplication());
   }
 
   async until(condition: string, isDone: (cluster: DevCluster) => boolean): Promise<void> {
@@ -114,11 +117,16 @@ export class Experiments {
   }
 
   private read(key: string, r?: 'all'): Promise<ReadResult> {
-    return this.circlet.raw.get(DEMO_BUCKET, key, { r, signal: this.signal });
+    return this.circlet.raw.get(DEMO_BUCKET, key, { r, ...this.asApplication() });
   }
 
   private async put(key: string, value: string, { context }: ReadResult, w?: 1 | 'all'): Promise<void> {
-    await this.circlet.raw.put(DEMO_BUCKET, key, value, { ...TEXT, context, w, signal: this.signal });
+    await this.circlet.raw.put(DEMO_BUCKET, key, value, { ...TEXT, context, w, ...this.asApplication() });
+  }
+
+  /** The list of traces leaves out the console's own requests, but must show these. */
+  private asApplication(): RequestOptions {
+    return { signal: this.signal, traceparent: this.isTraced ? newTraceparent() : undefined };
   }
 }
 
@@ -126,7 +134,7 @@ function textsOf({ siblings }: ReadResult): readonly string[] {
   return siblings.filter(({ deleted }) => !deleted).map(({ value }) => new TextDecoder().decode(value));
 }
 
-function pause(ms: number): Promise<void> {
+export function pause(ms: number): Promise<void> {
   return new Promise((resolve) => {
     setTimeout(resolve, ms);
   });

@@ -1,83 +1,62 @@
-import { DEMO_COUNTERS, type DevCluster } from '@circlet/shared/api/dev.ts';
+import type { DevCluster } from '@circlet/shared/api/dev.ts';
 import type { VNode } from 'preact';
-import { useEffect, useState } from 'preact/hooks';
-import { useAction } from '../ui/load.ts';
+import { useState } from 'preact/hooks';
+import { Confirm } from '../ui/confirm.tsx';
 import { Card } from '../ui/parts.tsx';
 import { Failure } from '../ui/states.tsx';
-import { type Experiments, WRITE_EVERY_MS } from './experiments.ts';
+import { useStream } from './stream.tsx';
+import { useExperiment, useExperiments } from './use-experiments.ts';
 
-const RETRY_MS = 500;
-
-interface LastWrite {
-  readonly error?: unknown;
-  readonly tookMs?: number;
+interface FreeControlsProps {
+  readonly cluster: DevCluster;
+  /** The coordinator does not answer. */
+  readonly isOut: boolean;
 }
 
-export function FreeControls({
-  experiments,
-  cluster,
-}: {
-  readonly experiments: Experiments;
-  readonly cluster: DevCluster;
-}): VNode {
-  const { isBusy, error, run } = useAction();
-  const [isStreaming, setStreaming] = useState(false);
-  const { error: streamError, tookMs } = useStream(experiments, isStreaming);
+export function FreeControls({ cluster, isOut }: FreeControlsProps): VNode {
+  const experiments = useExperiments();
+  const stream = useStream();
+  const [isAsking, setAsking] = useState(false);
   const { replicas, extraReplica } = cluster;
+  const broken = replicas.filter(({ state }) => state !== 'running').map(({ name }) => name);
+  const { isBusy, error, run } = useExperiment('free controls', [isOut, ...broken].join());
   const hasExtra = replicas.some(({ name }) => name === extraReplica);
-  const button = (label: string, work: () => Promise<unknown>): VNode => (
-    <button type="button" aria-disabled={isBusy} onClick={() => isBusy || run(work)}>
+  const button = (label: string, onClick: () => void): VNode => (
+    <button type="button" aria-disabled={isBusy} onClick={() => isBusy || onClick()}>
       {label}
     </button>
   );
+  const remove = (): void => {
+    setAsking(false);
+    run(() => experiments.removeReplica());
+  };
   return (
     <Card
       title="On your own"
       hint="Start the stream, then stop, cut off or slow down nodes above. A write needs two reachable nodes."
     >
       <div class="row">
-        <button type="button" onClick={() => setStreaming(!isStreaming)}>
-          {isStreaming ? 'Stop the stream' : 'Write a stream of keys'}
+        <button type="button" onClick={stream.toggle}>
+          {stream.isOn ? 'Stop the stream' : 'Write a stream of keys'}
         </button>
-        {button('Write two conflicting carts', () => experiments.writeConflict(false))}
-        {button('Merge the carts', () => experiments.mergeCart())}
+        {button('Write two conflicting carts', () => run(() => experiments.writeConflict(false)))}
+        {button('Merge the carts', () => run(() => experiments.mergeCart()))}
         {hasExtra
-          ? button(`Remove ${extraReplica}`, () => experiments.removeReplica())
-          : button(`Join ${extraReplica}`, () => experiments.addReplica())}
+          ? button(`Remove ${extraReplica}`, () => setAsking(true))
+          : button(`Join ${extraReplica}`, () => run(() => experiments.addReplica()))}
       </div>
-      {isStreaming && tookMs !== undefined && (
-        <p class="muted">The stream’s last read and write took {Math.ceil(tookMs)} ms.</p>
+      {isAsking && (
+        <Confirm action="Remove the node" confirm={remove} cancel={() => setAsking(false)}>
+          {extraReplica} hands its data to the other nodes, and its files are then deleted.
+        </Confirm>
       )}
-      {streamError !== undefined && <Failure title="The stream’s last request failed." error={streamError} />}
+      {stream.tookMs !== undefined && (
+        <p class="muted">The stream’s last read and write took {Math.ceil(stream.tookMs)} ms.</p>
+      )}
+      {stream.error !== undefined && (
+        <Failure title="The stream’s last request failed." error={stream.error} />
+      )}
       {error && <Failure title="That failed." error={error} />}
     </Card>
   );
-}
-
-/** Writes the counters over and over, also through failures, and returns how the last write went. */
-function useStream(experiments: Experiments, isOn: boolean): LastWrite {
-  const [last, setLast] = useState<LastWrite>({});
-  useEffect(() => {
-    let goesOn = isOn;
-    let timer: ReturnType<typeof setTimeout> | undefined;
-    const write = async (count: number): Promise<void> => {
-      let failure: unknown;
-      const beganMs = performance.now();
-      try {
-        await experiments.increment(DEMO_COUNTERS[count % DEMO_COUNTERS.length] as string);
-      } catch (thrown) {
-        failure = thrown;
-      }
-      if (!goesOn) return;
-      setLast(failure === undefined ? { tookMs: performance.now() - beganMs } : { error: failure });
-      timer = setTimeout(() => void write(count + 1), failure === undefined ? WRITE_EVERY_MS : RETRY_MS);
-    };
-    setLast({});
-    if (isOn) void write(0);
-    return () => {
-      goesOn = false;
-      clearTimeout(timer);
-    };
-  }, [experiments, isOn]);
-  return last;
 }

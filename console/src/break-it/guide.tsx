@@ -1,24 +1,29 @@
 import type { VNode } from 'preact';
 import { useState } from 'preact/hooks';
-import { useAction } from '../ui/load.ts';
+import { useKeptState } from '../shell/kept.ts';
+import { Confirm } from '../ui/confirm.tsx';
 import { Card } from '../ui/parts.tsx';
 import { Failure } from '../ui/states.tsx';
-import type { Experiments } from './experiments.ts';
 import { runStep, type Step, STEPS } from './steps.ts';
+import { useExperiment, useExperiments } from './use-experiments.ts';
 
-export function Guide({ experiments }: { readonly experiments: Experiments }): VNode {
+/** `isOut` says that the coordinator does not answer. */
+export function Guide({ isOut }: { readonly isOut: boolean }): VNode {
+  const experiments = useExperiments();
   // A step stays the current one while its outcome shows, and the button then runs the next one.
-  const [{ index, outcome }, setProgress] = useState({ index: 0, outcome: '' });
-  const { isBusy, error, run } = useAction();
+  const [{ index, outcome }, setProgress] = useKeptState('guide', { index: 0, outcome: '' });
+  const { isBusy, error, run } = useExperiment('guide', isOut);
+  const [isAsking, setAsking] = useState(false);
   const offered = outcome === '' ? index : (index + 1) % STEPS.length;
   const step = STEPS[offered] as Step;
   // The buttons are not disabled while busy, because that would take the keyboard's focus from them.
   const unlessBusy = (act: () => void) => () => {
     if (!isBusy) act();
   };
-  const perform = async (): Promise<void> => {
+  const perform = (): void => {
+    setAsking(false);
     setProgress({ index: offered, outcome: '' });
-    setProgress({ index: offered, outcome: await runStep(offered, experiments) });
+    run(async () => setProgress({ index: offered, outcome: await runStep(offered, experiments) }));
   };
   const steps = STEPS.map((_, i) => (
     <button
@@ -45,10 +50,20 @@ export function Guide({ experiments }: { readonly experiments: Experiments }): V
         <p>
           <strong>{outcome ? `Next: ${step.title}` : step.title}.</strong> {step.text}
         </p>
-        <button type="button" class="primary" aria-disabled={isBusy} onClick={unlessBusy(() => run(perform))}>
+        <button
+          type="button"
+          class="primary"
+          aria-disabled={isBusy}
+          onClick={unlessBusy(step.loss === undefined ? perform : () => setAsking(true))}
+        >
           {step.button}
         </button>
       </div>
+      {isAsking && (
+        <Confirm action={step.title} confirm={perform} cancel={() => setAsking(false)}>
+          {step.loss}
+        </Confirm>
+      )}
       {error && <Failure title="This step failed." error={error} />}
     </Card>
   );

@@ -7,6 +7,8 @@ export interface Step {
   readonly title: string;
   readonly text: string;
   readonly button: string;
+  /** What the step destroys, which the user must confirm. */
+  readonly loss?: string;
   /** Whether the cluster has what the step before this one leaves behind. If not, that step runs first. */
   readonly isPrepared?: (cluster: DevCluster) => boolean;
   /** Resolves with what happened. */
@@ -105,6 +107,7 @@ export const STEPS: readonly Step[] = [
     title: 'Tidy up',
     text: 'The fourth node stays a member across restarts until you remove it. It hands its data back before it leaves.',
     button: 'Delete the keys and remove the node',
+    loss: `This deletes the guide’s ${KEYS} and its cart, and the files of the fourth node.`,
     run: async (experiments) => {
       await experiments.arrange();
       await experiments.deleteKeys();

@@ -1,17 +1,19 @@
 import { formatPercent } from '@circlet/shared/api/availability.ts';
-import { type CombinedLoad, LABELS, notable, summaryOf } from '@circlet/shared/api/busiest.ts';
+import { BUSY_LOAD, type CombinedLoad, LABELS, notable, summaryOf } from '@circlet/shared/api/busiest.ts';
 import type { BusyEntry } from '@circlet/shared/api/traffic.ts';
 import type { VNode } from 'preact';
 import { Name } from '../keys/names.tsx';
 import { formatCount } from '../ui/format.ts';
 import { Card, Table } from '../ui/parts.tsx';
 
-/** Names who causes the load, and who is refused. It is absent while the load is light and nothing is refused. */
-export function BusiestCard({ load }: { readonly load: CombinedLoad }): VNode | null {
+const TITLE = 'Busiest callers, buckets and keys';
+
+/** Names who causes the load, and who is refused. */
+export function BusiestCard({ load }: { readonly load: CombinedLoad }): VNode {
   const entries = notable(load);
-  if (entries.length === 0) return null;
+  if (entries.length === 0) return <Card title={TITLE} hint={`${whyNone(load)} ${summaryOf(load)}`} />;
   return (
-    <Card title="Busiest callers, buckets and keys" hint={summaryOf(load)}>
+    <Card title={TITLE} hint={summaryOf(load)}>
       <Table label="Load">
         <thead>
           <tr>
@@ -38,6 +40,12 @@ export function BusiestCard({ load }: { readonly load: CombinedLoad }): VNode | 
       </Table>
     </Card>
   );
+}
+
+function whyNone({ total }: CombinedLoad): string {
+  return total < BUSY_LOAD
+    ? `None is named below ${formatCount(BUSY_LOAD)} units a minute, or ${BUSY_LOAD / 60} small requests a second.`
+    : 'None stands out, because the load is spread evenly.';
 }
 
 function NameCell({ entry: { name, bucket } }: { readonly entry: BusyEntry }): VNode {

@@ -1,6 +1,6 @@
 import type { EventList } from '@circlet/shared/api/diagnostics.ts';
 import type { VNode } from 'preact';
-import { useState } from 'preact/hooks';
+import { useKeptState } from '../shell/kept.ts';
 import { useSession } from '../shell/session.ts';
 import { formatFromNow, formatTime } from '../ui/format.ts';
 import { useLoad } from '../ui/load.ts';
@@ -28,7 +28,7 @@ function toneOf(kind: string): Tone {
 export function EventsCard({ everyMs, node }: { readonly everyMs: number; readonly node?: string }): VNode {
   const { getJson } = useSession();
   const load = useLoad((signal) => getJson<EventList>('/v1/cluster/events', signal), [getJson], { everyMs });
-  const [showsAll, setShowsAll] = useState(false);
+  const [showsAll, setShowsAll] = useKeptState('all events show', false);
   const events = load.data?.events.filter(({ process }) => node === undefined || process === node) ?? [];
   const toggle = events.length > FIRST_ROWS && (
     <button type="button" class="small" onClick={() => setShowsAll(!showsAll)}>

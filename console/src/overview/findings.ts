@@ -5,6 +5,7 @@ import { MISSING_STORE_ADVICE, type WithStore } from '@circlet/shared/api/missin
 import { SLOW_NODE_ADVICE, slownessOf } from '@circlet/shared/api/slow-nodes.ts';
 import { unevenZones, zoneWithHalf } from '@circlet/shared/api/zones.ts';
 import { formatDuration, formatTime, listOf, plural } from '../ui/format.ts';
+import { isNotReady } from '../ui/liveness.tsx';
 
 export type Node = WithStore<NodeList['nodes'][number]>;
 
@@ -25,11 +26,10 @@ export function verdictOf(summary: ClusterSummary, nodes: readonly Node[] = []):
   if (outage !== undefined) {
     const isMisnamed = outage.reason === 'disk_full' && nodes.some(({ storeMissing }) => storeMissing);
     const cause = bus ?? (isMisnamed ? causeOf(nodes).join('') : outage.detail);
-    return {
-      tone: 'bad',
-      title: 'Not serving writes',
-      detail: `${cause} Writes with the default quorum fail, and reads may too.`,
-    };
+    const consequences = unavailable
+      ? consequencesOf(unavailable)
+      : ['Writes with the default quorum fail, and reads may too.'];
+    return { tone: 'bad', title: 'Not serving writes', detail: [cause, ...consequences].join(' ') };
   }
   if (unavailable !== undefined) {
     const { write, quorumRead, atomic } = unavailable;
@@ -59,12 +59,8 @@ export function verdictOf(summary: ClusterSummary, nodes: readonly Node[] = []):
   };
 }
 
-export const isNotReady = ({ status, ready }: Node): boolean => status !== 'alive' && ready === false;
-
-/** Returns what an operator should know about the nodes, the gravest first. */
-export function warningsOf(nodes: readonly Node[], replicas: number): readonly Finding[] {
-  const uneven = unevenZones(nodes, replicas);
-  const half = zoneWithHalf(nodes);
+/** Returns what an operator should know about these nodes, the gravest first. */
+export function warningsOf(nodes: readonly Node[]): readonly Finding[] {
   const about = (
     holds: (node: Node) => boolean,
     tone: Finding['tone'],
@@ -115,11 +111,18 @@ export function warningsOf(nodes: readonly Node[], replicas: number): readonly F
       ['holds old hints', 'hold old hints'],
       `Some have waited for their owner for over ${formatDuration(OLD_HINT_MS)}. The command "circlet hints" shows why.`,
     ),
-    ...(half === undefined ? [] : [{ tone: 'warn' as const, title: 'One zone is too large.', detail: half }]),
-    ...(uneven === undefined
-      ? []
-      : [{ tone: 'warn' as const, title: 'The zones are uneven.', detail: uneven }]),
   ];
+}
+
+/** Returns what is wrong with how all the nodes are spread over zones. */
+export function zoneWarningsOf(nodes: readonly Node[], replicas: number): readonly Finding[] {
+  const details = {
+    'One zone is too large.': zoneWithHalf(nodes),
+    'The zones are uneven.': unevenZones(nodes, replicas),
+  };
+  return Object.entries(details).flatMap(([title, detail]) =>
+    detail === undefined ? [] : [{ tone: 'warn', title, detail }],
+  );
 }
 
 /** Returns what an operator should know about the cluster as a whole, the gravest first. */

@@ -2,13 +2,14 @@ import type { VNode } from 'preact';
 import { href, Link } from '../shell/router.tsx';
 import { useSession } from '../shell/session.ts';
 import { formatBytes, formatCount, formatDuration, formatTime } from '../ui/format.ts';
+import { Liveness } from '../ui/liveness.tsx';
 import { useLoad } from '../ui/load.ts';
 import { Card, Notice, PageHeader } from '../ui/parts.tsx';
 import { Empty, Loaded } from '../ui/states.tsx';
 import { EventsCard } from './events.tsx';
-import type { Node } from './findings.ts';
+import { type Node, warningsOf } from './findings.ts';
 import { loadNodes } from './load-nodes.ts';
-import { Liveness } from './nodes.tsx';
+import { Warnings } from './warnings.tsx';
 
 export function NodePage({ name, everyMs }: { readonly name: string; readonly everyMs: number }): VNode {
   const { getJson } = useSession();
@@ -48,6 +49,7 @@ function Details({ node }: { readonly node: Node }): VNode {
   return (
     <>
       {node.obstacle && <Notice tone="bad" title="Some keys lack a quorum because of this node." />}
+      <Warnings findings={warningsOf([node])} />
       <Card title="State" hint={`Its disk is ${node.id}.${age}`} actions={<Liveness node={node} />}>
         <dl class="figures">
           {Object.entries(figures).map(([label, value]) => (

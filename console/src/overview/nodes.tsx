@@ -1,20 +1,17 @@
 import type { VNode } from 'preact';
 import { href, Link, navigate, useRoute } from '../shell/router.tsx';
 import { formatBytes, formatCount, formatDuration, formatFromNow, formatTime } from '../ui/format.ts';
+import { isWell, Liveness } from '../ui/liveness.tsx';
 import { Badge, Card, NodeName, Table } from '../ui/parts.tsx';
 import { Empty } from '../ui/states.tsx';
-import { isNotReady, type Node } from './findings.ts';
+import type { Node } from './findings.ts';
 
 /** A shorter list needs no filter. */
 const FILTER_FROM = 10;
 const BY_NAME = new Intl.Collator('en', { numeric: true });
 
-const isTroubled = ({ status, state, diskFull, storeMissing, slow }: Node): boolean =>
-  status !== 'alive' ||
-  state !== 'active' ||
-  diskFull === true ||
-  storeMissing === true ||
-  slow !== undefined;
+const isTroubled = (node: Node): boolean =>
+  !isWell(node) || node.state !== 'active' || node.diskFull === true || node.storeMissing === true;
 
 export function NodesCard({ nodes }: { readonly nodes: readonly Node[] }): VNode {
   const filter = useRoute().params.get('nodes') ?? '';
@@ -79,7 +76,6 @@ function NodeRow({ node }: { readonly node: Node }): VNode {
       </th>
       <td>
         <Liveness node={node} /> {state !== 'active' && <Badge tone="info">{state}</Badge>}{' '}
-        {node.slow && <Badge tone="warn">slow</Badge>}
         {diskFull && <Badge tone="bad">disk full</Badge>}
         {node.storeMissing && <Badge tone="bad">files missing</Badge>}
         {node.downSince !== undefined && (
@@ -111,10 +107,4 @@ function NodeRow({ node }: { readonly node: Node }): VNode {
       <td class="num">{version ?? '–'}</td>
     </tr>
   );
-}
-
-export function Liveness({ node }: { readonly node: Node }): VNode {
-  if (node.status === 'alive') return <Badge tone="good">alive</Badge>;
-  if (isNotReady(node)) return <Badge tone="warn">not ready</Badge>;
-  return <Badge tone={node.status === 'down' ? 'bad' : 'warn'}>{node.status}</Badge>;
 }

@@ -13,11 +13,19 @@ import { Loading, reasonOf } from '../ui/states.tsx';
 import { BusiestCard } from './busiest.tsx';
 import { ChangeCard } from './change.tsx';
 import { EventsCard } from './events.tsx';
-import { clusterWarningsOf, type Finding, type Node, verdictOf, warningsOf } from './findings.ts';
+import {
+  clusterWarningsOf,
+  type Finding,
+  type Node,
+  verdictOf,
+  warningsOf,
+  zoneWarningsOf,
+} from './findings.ts';
 import { loadNodes } from './load-nodes.ts';
 import { NodePage } from './node-page.tsx';
 import { NodesCard } from './nodes.tsx';
 import { TrafficCard, useTraffic } from './traffic.tsx';
+import { Warnings } from './warnings.tsx';
 import './overview.css';
 
 const POLL_MS = 2_000;
@@ -51,9 +59,6 @@ function Overview(): VNode {
   );
   const verdict =
     error === undefined ? data && verdictOf(data.summary, data.nodes) : verdictOfFailure(error, data);
-  const warnings = data
-    ? [...warningsOf(data.nodes ?? [], data.summary.replicas), ...clusterWarningsOf(data.summary, data.atMs)]
-    : [];
   return (
     <>
       <PageHeader title="Overview">
@@ -72,11 +77,7 @@ function Overview(): VNode {
           {data && <Figures snapshot={data} />}
         </section>
       )}
-      {warnings.map(({ tone, title, detail }) => (
-        <Notice key={title} tone={tone} title={title}>
-          {detail}
-        </Notice>
-      ))}
+      {data && <Warnings findings={allWarningsOf(data)} />}
       {isOperator ? (
         <OperatorCards snapshot={data} />
       ) : (
@@ -86,6 +87,14 @@ function Overview(): VNode {
       )}
     </>
   );
+}
+
+function allWarningsOf({ summary, nodes = [], atMs }: Snapshot): readonly Finding[] {
+  return [
+    ...warningsOf(nodes),
+    ...zoneWarningsOf(nodes, summary.replicas),
+    ...clusterWarningsOf(summary, atMs),
+  ];
 }
 
 function OperatorCards({ snapshot }: { readonly snapshot: Snapshot | undefined }): VNode {
@@ -113,10 +122,10 @@ function verdictOfFailure(error: Error, last: Snapshot | undefined): Finding {
 }
 
 const SHARES = [
-  ['write', 'Cannot be written'],
-  ['read', 'Cannot be read'],
-  ['quorumRead', 'No read quorum'],
-  ['atomic', 'No atomic changes'],
+  ['write', 'Writes fail'],
+  ['read', 'Reads of stored keys fail'],
+  ['quorumRead', 'Reads of absent or atomic keys fail'],
+  ['atomic', 'Atomic changes and locks fail'],
 ] as const;
 
 function UnavailableFigures({

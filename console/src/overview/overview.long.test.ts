@@ -5,6 +5,7 @@ import { embeddedClusterForFile } from '@circlet/cluster/testing/fixtures.ts';
 import type { Page } from 'playwright-core';
 import { describe, expect, it } from 'vitest';
 import { browserForFile, expectToFit, NO_CHROMIUM, PATIENCE } from '../../testing/browser.ts';
+import { devClusterForTest } from '../../testing/dev-cluster.ts';
 
 type Node = NodeList['nodes'][number];
 
@@ -51,7 +52,7 @@ describe.skipIf(NO_CHROMIUM)('the overview', () => {
     const page = await open(`${url}/console`);
     const card = region(page, 'Busiest callers, buckets and keys');
     await page.getByRole('figure').first().waitFor();
-    expect(await card.count()).toBe(0);
+    expect(await card.innerText()).toContain('None is named below 1,500 units a minute');
     const key = `<img src=x onerror=alert(1)>\u001b${'x'.repeat(900)}`;
     const operations = Array.from({ length: 250 }, () => ({ op: 'get', bucket: 'busy', key, atomic: true }));
     const init = { method: 'POST', headers: { 'content-type': 'application/json' } };
@@ -114,6 +115,9 @@ describe.skipIf(NO_CHROMIUM)('the overview', () => {
     for (const name of stopped) await cluster.stopReplica(name);
     await expect.poll(() => verdict(page), PATIENCE).toMatch(/^\d\d% of keys lack a quorum$/);
     await page.getByText('Caused by storage-0 (down), storage-1 (down).').waitFor();
+    expect(await region(page, 'State of the cluster').innerText()).toMatch(
+      /Reads of stored keys fail\s+0%\s+Reads of absent or atomic keys fail\s+\d\d%/,
+    );
     await region(page, 'Events').getByText('storage-1 stopped answering.').waitFor();
     await expectToFit(page, 'overview-outage');
     await page.getByRole('link', { name: /of 256/ }).click();
@@ -146,6 +150,21 @@ describe.skipIf(NO_CHROMIUM)('the overview', () => {
     await page.getByText(/The coordinator does not answer.*The figures below are from/).waitFor();
     await page.context().setOffline(false);
     await expect.poll(() => verdict(page), PATIENCE).toBe('Serving');
+  });
+
+  it('after a restart, the overview still speaks of one coordinator', async () => {
+    const dev = await devClusterForTest();
+    const page = await open(`${dev.url}/console`);
+    const traffic = region(page, 'Traffic');
+    await fetch(`${dev.url}/v1/kv/b/missing`);
+    await traffic.getByText('1 request', { exact: true }).waitFor();
+    await dev.kill();
+    await traffic.getByRole('alert').waitFor();
+    await devClusterForTest(new URL(dev.url).port);
+    await fetch(`${dev.url}/v1/kv/b/missing`);
+    await traffic.getByText('2 requests', { exact: true }).waitFor();
+    expect(await traffic.innerText()).toContain('through this coordinator');
+    await expectToFit(page, 'overview-restart');
   });
 
   it('the overview gives the age of the last complete backup, and warns if the next is overdue', async () => {

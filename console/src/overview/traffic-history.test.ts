@@ -26,16 +26,16 @@ function recentOf(...responses: readonly Traffic[]): Recent {
 }
 
 const readRates = ({ points }: Recent) =>
-  Object.fromEntries(points.map(({ atMs, measures }) => [atMs / 1000, measures.reads.perSecond]));
+  Object.fromEntries(points.map(({ atMs, measures }) => [atMs / 1000, measures?.reads.perSecond]));
 
 it("one response gives each interval's rates and percentiles, over the part of it that was measured", () => {
   const recent = recentOf(gets('a', [5, 34], { 0: [100, 390, 10], 30: [8, 0, 0] }));
   expect(readRates(recent)).toEqual({ 10: 100, 20: 0, 30: 0, 34: 2 });
-  expect(recent.points[0]?.measures.reads).toMatchObject({
+  expect(recent.points[0]?.measures?.reads).toMatchObject({
     p50Ms: expect.closeTo(10 + (10 * 30) / 78),
     p99Ms: 20,
   });
-  expect(recent.points[1]?.measures.reads).toEqual({ perSecond: 0, p50Ms: null, p99Ms: null });
+  expect(recent.points[1]?.measures?.reads).toEqual({ perSecond: 0, p50Ms: null, p99Ms: null });
 });
 
 it('requests that failed a moment ago are counted, although their interval is too short for a rate', () => {
@@ -49,6 +49,12 @@ it('the rates of coordinators that answer in turn are added, until a coordinator
   expect(readRates(recentOf(a, b, a))).toEqual({ 10: 15 });
   expect(recentOf(a, b, a).coordinators).toBe(2);
   expect(recentOf(a, b, gets('a', [20, 911], {}))).toMatchObject({ coordinators: 1, requests: 0 });
+});
+
+it('a restart leaves a gap, and one coordinator whose rates are not added to its former ones', () => {
+  const recent = recentOf(gets('a', [0, 14], { 10: [4, 0, 0] }), gets('b', [17, 20], { 10: [6, 0, 0] }));
+  expect(recent.points.map(({ measures }) => measures?.reads.perSecond)).toEqual([0, 1, undefined, 2]);
+  expect(recent).toMatchObject({ coordinators: 1, requests: 10 });
 });
 
 it('the load leaves out a coordinator that has not answered lately', () => {

@@ -31,7 +31,8 @@ export interface Measure {
 
 export interface Point {
   readonly atMs: number;
-  readonly measures: Readonly<Record<Kind, Measure>>;
+  /** Undefined in an outage, which no coordinator has measured. */
+  readonly measures: Readonly<Record<Kind, Measure>> | undefined;
 }
 
 type Failure = NonNullable<Traffic['failures']>[number];
@@ -39,6 +40,7 @@ type Failure = NonNullable<Traffic['failures']>[number];
 /** The traffic of the last 15 minutes. */
 export interface Recent {
   readonly points: readonly Point[];
+  /** Those that have answered since the last outage. */
   readonly coordinators: number;
   readonly requests: number;
   readonly failed: number;
@@ -73,17 +75,21 @@ export class TrafficHistory {
   get recent(): Recent {
     const responses = [...this.responses.values()];
     const oldestMs = this.untilMs - KEEP_MS;
-    const intervals = responses.flatMap(intervalsOf).filter(({ startMs }) => startMs >= oldestMs);
-    const measured = intervals.filter(({ ms }) => ms >= MEASURED_MS_MIN);
-    const points = Array.from(Map.groupBy(measured, ({ startMs }) => startMs).values(), (same) =>
-      pointOf(same, responses[0]?.boundsMs ?? []),
-    );
+    const recentIntervalsOf = (some: readonly Traffic[]): Interval[] =>
+      some.flatMap(intervalsOf).filter(({ startMs }) => startMs >= oldestMs);
+    const intervals = recentIntervalsOf(responses);
+    const stretches = stretchesOf(responses);
+    const current = stretches.at(-1)?.responses ?? [];
+    const points = stretches.flatMap((stretch) => [
+      ...pointsOf(recentIntervalsOf(stretch.responses), responses[0]?.boundsMs ?? []),
+      ...(stretch.responses === current ? [] : [{ atMs: stretch.untilMs + 1, measures: undefined }]),
+    ]);
     const count = (kind: Kind): number => sum(intervals.map((each) => sum(countsOf(each, kind))));
     const failures = intervals.filter((each) => sum(countsOf(each, 'failed')) > 0);
-    const fresh = responses.filter(({ history }) => Date.parse(history.until) >= this.untilMs - LOAD_KEEP_MS);
+    const fresh = current.filter(({ history }) => Date.parse(history.until) >= this.untilMs - LOAD_KEEP_MS);
     return {
-      points: points.toSorted((a, b) => a.atMs - b.atMs),
-      coordinators: responses.length,
+      points,
+      coordinators: current.length,
       requests: count('reads') + count('writes') + count('bulk'),
       failed: count('failed'),
       failures: failuresOf(responses),
@@ -95,6 +101,27 @@ export class TrafficHistory {
   private get untilMs(): number {
     return Math.max(...Array.from(this.responses.values(), ({ history }) => Date.parse(history.until)));
   }
+}
+
+/** A time in which some coordinator was always running. */
+interface Stretch {
+  readonly responses: Traffic[];
+  untilMs: number;
+}
+
+/** A coordinator that has started after the last answer of all the others begins a new stretch, as after a restart. */
+function stretchesOf(responses: readonly Traffic[]): Stretch[] {
+  const stretches: Stretch[] = [];
+  for (const each of responses.toSorted((a, b) => a.history.from.localeCompare(b.history.from))) {
+    const [last, untilMs] = [stretches.at(-1), Date.parse(each.history.until)];
+    if (last === undefined || Date.parse(each.history.from) > last.untilMs) {
+      stretches.push({ responses: [each], untilMs });
+    } else {
+      last.responses.push(each);
+      last.untilMs = Math.max(last.untilMs, untilMs);
+    }
+  }
+  return stretches;
 }
 
 function failuresOf(responses: readonly Traffic[]): Failure[] {
@@ -130,6 +157,12 @@ function intervalsOf({ history: { from, until, intervalMs, intervals } }: Traffi
     all.push({ startMs, endMs, ms: endMs - Math.max(fromMs, startMs), requests: byStart.get(startMs) ?? [] });
   }
   return all;
+}
+
+function pointsOf(intervals: readonly Interval[], boundsMs: readonly number[]): Point[] {
+  const measured = intervals.filter(({ ms }) => ms >= MEASURED_MS_MIN);
+  const byStart = Map.groupBy(measured, ({ startMs }) => startMs);
+  return Array.from(byStart.values(), (same) => pointOf(same, boundsMs)).toSorted((a, b) => a.atMs - b.atMs);
 }
 
 function pointOf(intervals: readonly Interval[], boundsMs: readonly number[]): Point {

@@ -1,6 +1,7 @@
 import type { Traffic } from '@circlet/shared/api/traffic.ts';
 import type { VNode } from 'preact';
-import { type Session, useSession } from '../shell/session.ts';
+import { useKept } from '../shell/kept.ts';
+import { useSession } from '../shell/session.ts';
 import { Chart, type Series } from '../ui/chart.tsx';
 import { formatCount, formatDuration, formatNumber, formatTime, plural } from '../ui/format.ts';
 import { type Load, useLoad } from '../ui/load.ts';
@@ -8,9 +9,6 @@ import { Card, Notice, Table } from '../ui/parts.tsx';
 import { Loaded } from '../ui/states.tsx';
 import { TraceLink } from '../ui/trace-link.tsx';
 import { type Kind, type Measure, type Point, type Recent, TrafficHistory } from './traffic-history.ts';
-
-/** The history outlives the page, so that it remembers the coordinators that have answered. */
-const histories = new WeakMap<Session, TrafficHistory>();
 
 const COLORS: Readonly<Record<Kind, string>> = {
   reads: 'var(--accent)',
@@ -21,8 +19,8 @@ const COLORS: Readonly<Record<Kind, string>> = {
 
 export function useTraffic(everyMs: number): Load<Recent> {
   const session = useSession();
-  const history = histories.get(session) ?? new TrafficHistory();
-  histories.set(session, history);
+  // The history outlives the page, so that it remembers the coordinators that have answered.
+  const history = useKept('traffic', () => new TrafficHistory());
   return useLoad(
     async (signal) => {
       history.add(await session.getJson<Traffic>('/v1/cluster/traffic?load=1', signal));
@@ -106,7 +104,7 @@ function Charts({ points }: { readonly points: readonly Point[] }): VNode {
     label,
     color: COLORS[kind],
     isDashed: field === 'p99Ms',
-    values: points.map(({ measures }) => measures[kind][field]),
+    values: points.map(({ measures }) => measures?.[kind][field] ?? null),
   });
   const rates = [
     line('Reads', 'reads', 'perSecond'),

@@ -3,10 +3,11 @@ import type { VNode } from 'preact';
 import { type KeyName, keysHref } from '../keys/address.ts';
 import { Link } from '../shell/router.tsx';
 import { plural } from '../ui/format.ts';
+import { Liveness } from '../ui/liveness.tsx';
 import type { Load } from '../ui/load.ts';
 import { Card, NodeName, Table } from '../ui/parts.tsx';
 import { Empty, Loaded } from '../ui/states.tsx';
-import { Status } from './shares.tsx';
+import type { RingState } from './ownership.ts';
 
 const ROLES: Readonly<Record<string, string>> = { primary: 'owner', pending: 'future owner' };
 const FALLBACKS_SHOWN = 3;
@@ -15,10 +16,12 @@ interface LocateProps {
   readonly name: KeyName;
   readonly rename: (name: KeyName) => void;
   readonly location: Load<KeyLocation | undefined>;
+  /** Empty unless the token may see them. */
+  readonly nodes: RingState['nodes'];
 }
 
 /** A key's place on the ring, and its preference list. */
-export function Locate({ name, rename, location }: LocateProps): VNode {
+export function Locate({ name, rename, location, nodes }: LocateProps): VNode {
   return (
     <Card
       title="Find a key"
@@ -54,14 +57,18 @@ export function Locate({ name, rename, location }: LocateProps): VNode {
         <Empty>Type a bucket and a key. The key need not exist.</Empty>
       ) : (
         <Loaded load={location} what="the key's place">
-          {(found) => found && <Preferences name={name} location={found} />}
+          {(found) => found && <Preferences name={name} location={found} nodes={nodes} />}
         </Loaded>
       )}
     </Card>
   );
 }
 
-function Preferences({ name, location }: { readonly name: KeyName; readonly location: KeyLocation }): VNode {
+interface PreferencesProps extends Pick<LocateProps, 'name' | 'nodes'> {
+  readonly location: KeyLocation;
+}
+
+function Preferences({ name, location, nodes }: PreferencesProps): VNode {
   const { vnode, position, preferenceList } = location;
   const fallbacks = name.atomic ? [] : preferenceList.filter(({ role }) => role === 'fallback');
   const shown = [
@@ -90,7 +97,7 @@ function Preferences({ name, location }: { readonly name: KeyName; readonly loca
               </th>
               <td>{ROLES[role] ?? role}</td>
               <td>
-                <Status status={status} />
+                <Liveness node={nodes.find((each) => each.name === node) ?? { status }} />
               </td>
             </tr>
           ))}

@@ -58,6 +58,8 @@ export function Picture({ owners, arrivals, unavailable, down, node, place }: Pi
       ArrowDown: -1,
       PageUp: leap,
       PageDown: -leap,
+      Home: -(vnode ?? 0),
+      End: count - 1 - (vnode ?? 0),
     };
     const step = steps[event.key];
     if (step === undefined) return;
@@ -103,7 +105,7 @@ export function Picture({ owners, arrivals, unavailable, down, node, place }: Pi
             key={name}
             class={isFaded(name) ? 'band faded' : 'band'}
             d={d}
-            style={{ fill: down.includes(name) ? 'var(--border)' : nodeColor(name) }}
+            style={{ fill: down.includes(name) ? 'var(--border-strong)' : nodeColor(name) }}
           />
         ))}
         {marks.map(({ name, d }) => (

@@ -61,6 +61,7 @@ function changeOf(wish: Wish): { readonly change: Change; readonly words: string
     throw new ChangeRefused("a node's name has up to 63 lower-case letters, digits and inner dashes");
   const words = [verb, ...names].join(' ');
   if (verb === 'leave') return { words, change: { kind: verb, names } };
+  if (Number.isNaN(weight)) throw new ChangeRefused('a weight is a whole number');
   if (verb === 'join') {
     if (!ZONE.test(zone))
       throw new ChangeRefused("a zone's name has up to 63 letters, digits, dots, dashes and underscores");

@@ -29,15 +29,17 @@ export function RingPage(): VNode {
     [circlet, bucket, key, atomic, isValid],
     { everyMs: POLL_MS },
   );
-  const locate = isValid ? (
-    <Locate
-      name={{ bucket, key, atomic }}
-      rename={(name) => setParams(keyParams(name), true)}
-      location={found}
-    />
-  ) : (
-    <NotUtf8 />
-  );
+  const locate = (nodes: RingState['nodes']): VNode =>
+    isValid ? (
+      <Locate
+        name={{ bucket, key, atomic }}
+        rename={(name) => setParams(keyParams(name), true)}
+        location={found}
+        nodes={nodes}
+      />
+    ) : (
+      <NotUtf8 />
+    );
   return (
     <>
       <PageHeader title="Ring">
@@ -52,7 +54,7 @@ export function RingPage(): VNode {
           <Notice tone="info" title="The picture of the ring needs the admin right on all buckets.">
             You can still find a key in a bucket that you may read.
           </Notice>
-          {locate}
+          {locate([])}
         </>
       )}
     </>
@@ -68,7 +70,7 @@ function setParams(params: Params, replace = false): void {
 
 interface RingProps {
   readonly place: KeyLocation | undefined;
-  readonly locate: VNode;
+  readonly locate: (nodes: RingState['nodes']) => VNode;
 }
 
 function WholeRing(props: RingProps): VNode {
@@ -132,7 +134,7 @@ function Ring({ ring, place, locate }: RingProps & { readonly ring: RingState })
           </figure>
         </Card>
         <div class="stack">
-          {locate}
+          {locate(nodes)}
           <Card
             title="Shares"
             hint="A share is a node's part of all replicas. Choose a node to see only its vnodes on the ring."

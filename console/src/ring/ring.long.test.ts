@@ -54,6 +54,10 @@ describe.skipIf(NO_CHROMIUM)("the console's ring", () => {
     await expect
       .poll(() => picture.getAttribute('aria-valuetext'), PATIENCE)
       .toBe(`vnode 255: ${vnodes[255]?.owners.join(', ')}`);
+    await picture.press('Home');
+    await expect.poll(() => picture.getAttribute('aria-valuenow'), PATIENCE).toBe('0');
+    await picture.press('End');
+    await expect.poll(() => picture.getAttribute('aria-valuenow'), PATIENCE).toBe('255');
   });
 
   it('a typed key shows its vnode, owners and fallbacks, and so does its deep link', async () => {
@@ -102,12 +106,28 @@ describe.skipIf(NO_CHROMIUM)("the console's ring", () => {
 
   it.each([
     ['verb=leave&names=storage-0+storage-1+storage-2', '2 members would be left for 3 copies'],
+    ['verb=join&names=a&zone=z&weight=heavy', 'a weight is a whole number'],
     ['verb=join&names=a;reboot&zone=z&weight=1', "a node's name has"],
     ['verb=join&names=a&zone=$(id)&weight=1', "a zone's name has"],
   ])('the link %s is refused with a reason, and gives no command to paste', async (query, reason) => {
     const page = await open(`${RING}?${query}`);
     expect(await page.getByRole('alert').textContent()).toContain(reason);
     expect(await page.locator('pre').count()).toBe(0);
+  });
+
+  it("a preview that has failed in an outage appears after it, and Clear leaves the keyboard's focus in the form", async () => {
+    const page = await open(RING);
+    const preview = page.getByRole('region', { name: 'Preview a change' });
+    await preview.waitFor();
+    await page.context().setOffline(true);
+    await preview.getByRole('button', { name: 'Preview' }).click();
+    await preview.getByText('Could not load the plan.').waitFor();
+    await page.context().setOffline(false);
+    await preview.getByRole('table', { name: 'Transfers' }).waitFor();
+    expect(await preview.getByRole('alert').count()).toBe(0);
+    await preview.getByRole('button', { name: 'Clear' }).press('Enter');
+    await preview.getByRole('table').waitFor({ state: 'detached' });
+    expect(await preview.locator(':focus').count()).toBe(1);
   });
 
   it('a ring of 64 nodes and 1,024 vnodes fits the page, and can preview a join', async () => {

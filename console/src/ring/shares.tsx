@@ -1,6 +1,7 @@
 import type { VNode } from 'preact';
 import { useMemo } from 'preact/hooks';
 import { formatCount } from '../ui/format.ts';
+import { isWell, Liveness } from '../ui/liveness.tsx';
 import { nodeColor } from '../ui/node-color.ts';
 import { Badge, NodeName, Table } from '../ui/parts.tsx';
 import {
@@ -58,7 +59,7 @@ export function Shares({ ring: { owners, nodes }, planned, chosen, choose }: Sha
                   </button>
                   {node === undefined && <Badge tone="info">new</Badge>}
                   {node && node.state !== 'active' && <Badge tone="info">{node.state}</Badge>}
-                  {node && node.status !== 'alive' && <Status status={node.status} />}
+                  {node && !isWell(node) && <Liveness node={node} />}
                 </th>
                 <td class="num">{formatShare(owned, total)}</td>
                 <td class="num">{formatCount(owned)}</td>
@@ -75,10 +76,6 @@ export function Shares({ ring: { owners, nodes }, planned, chosen, choose }: Sha
       </Table>
     </div>
   );
-}
-
-export function Status({ status }: { readonly status: string }): VNode {
-  return <Badge tone={status === 'alive' ? 'good' : status === 'down' ? 'bad' : 'warn'}>{status}</Badge>;
 }
 
 interface StripProps {

@@ -34,6 +34,27 @@ describe.skipIf(NO_CHROMIUM)("the console's navigation", () => {
     expect(await page.getByLabel('Bucket').inputValue()).toBe('carts');
   });
 
+  it('every tab fits on a narrow phone', async () => {
+    const page = await open(`${url}/console`);
+    await page.setViewportSize({ width: 360, height: 740 });
+    const tabs = page.getByRole('navigation', { name: 'Pages' });
+    expect(await tabs.evaluate((nav) => nav.scrollWidth - nav.clientWidth)).toBe(0);
+  });
+
+  it('a list that could not be refreshed is not called live, and recovers by itself', async () => {
+    const page = await open(`${url}/console/keys?bucket=recovers`);
+    const live = page.getByText('live', { exact: true });
+    await live.waitFor();
+    await page.route('**/v1/**', (route) => route.abort());
+    await fetch(`${url}/v1/kv/recovers/new-key`, { method: 'PUT', body: 'v' });
+    await page.getByText('Could not refresh the keys').waitFor();
+    expect(await live.count()).toBe(0);
+    await page.unrouteAll();
+    await page.getByRole('link', { name: 'new-key' }).waitFor();
+    await live.waitFor();
+    expect(await page.getByText('Could not refresh the keys').count()).toBe(0);
+  });
+
   it('a deep link to an unknown page says so', async () => {
     const page = await open(`${url}/console/no/such`);
     await page.getByRole('heading', { name: 'No such page' }).waitFor();

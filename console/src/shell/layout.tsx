@@ -1,5 +1,5 @@
 import type { ConsoleSettings } from '@circlet/shared/api/console.ts';
-import type { ComponentType, VNode } from 'preact';
+import type { ComponentChildren, ComponentType, VNode } from 'preact';
 import { useEffect, useErrorBoundary, useRef } from 'preact/hooks';
 import { SignOut } from '../keys/sign-out.tsx';
 import { PageHeader } from '../ui/parts.tsx';
@@ -22,9 +22,11 @@ export interface Page {
 interface LayoutProps {
   readonly pages: readonly Page[];
   readonly onSignOut: () => void;
+  /** Shown above every page. */
+  readonly children: ComponentChildren;
 }
 
-export function Layout({ pages, onSignOut }: LayoutProps): VNode {
+export function Layout({ pages, onSignOut, children }: LayoutProps): VNode {
   const { settings, name } = useSession();
   const route = useRoute();
   const offered = pages.filter(({ isOffered }) => isOffered?.(settings) ?? true);
@@ -62,6 +64,7 @@ export function Layout({ pages, onSignOut }: LayoutProps): VNode {
         )}
       </header>
       <main id="main" ref={main} tabIndex={-1}>
+        {children}
         <Guarded key={route.page} View={current?.View ?? NoSuchPage} />
       </main>
     </>

@@ -20,6 +20,22 @@ export function rowsOf(spans: readonly TraceSpan[]): readonly Row[] {
   return [...roots, ...spans].flatMap((span) => from(span, 0));
 }
 
+/** The attribute `circlet.skipped` has entries such as "storage-1 silent". */
+const SKIP_REASONS: Readonly<Record<string, string>> = {
+  silent: 'does not answer',
+  not_ready: 'not ready',
+  read_only: 'takes no writes',
+};
+
+/** Returns the nodes that an operation did not ask, and which therefore have no span. */
+export function skippedBy({ attributes }: TraceSpan): { readonly node: string; readonly why: string }[] {
+  const skipped = attributes['circlet.skipped'];
+  return (Array.isArray(skipped) ? skipped : []).map((entry) => {
+    const [node = '', reason = ''] = String(entry).split(' ');
+    return { node, why: SKIP_REASONS[reason] ?? reason };
+  });
+}
+
 const STEPS_MAX = 5;
 
 /** Returns round times from 0 up to `totalMs`, for the time axis. */

@@ -25,8 +25,8 @@ export function TraceTable({
       <thead>
         <tr>
           <th>Operation</th>
-          <th>Bucket</th>
           <th>Status</th>
+          <th>Bucket</th>
           <th class="num">Duration</th>
           <th class="num">Spans</th>
           <th class="num">Began</th>
@@ -40,10 +40,10 @@ export function TraceTable({
               <Link to={href('traces', { id: trace.id })}>{trace.name}</Link>
             </th>
             <td>
-              <Name text={listOf(trace.buckets)} />
+              <TraceStatus trace={trace} />
             </td>
             <td>
-              <TraceStatus trace={trace} />
+              <Name text={listOf(trace.buckets)} />
             </td>
             <td class="num">{formatDuration(trace.durationMs)}</td>
             <td class="num">{trace.spans}</td>
@@ -57,7 +57,7 @@ export function TraceTable({
 }
 
 export function TraceStatus({
-  trace: { status, failedSpans, hasHint },
+  trace: { status, problem, failedSpans, hasHint },
 }: {
   readonly trace: TraceSummary;
 }): VNode {
@@ -68,7 +68,7 @@ export function TraceStatus({
       ) : (
         <Badge tone={status >= 500 ? 'bad' : status >= 300 ? 'warn' : 'good'}>{status}</Badge>
       )}{' '}
-      {hasHint && <Badge tone="info">hint</Badge>}{' '}
+      {problem !== undefined && <code>{problem}</code>} {hasHint && <Badge tone="info">hint</Badge>}{' '}
       {failedSpans > 0 && <Badge tone="bad">{plural(failedSpans, 'failed span')}</Badge>}
     </>
   );

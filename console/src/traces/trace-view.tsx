@@ -39,8 +39,9 @@ function Trace({
       {summary === null ? (
         <Card title="No such trace">
           <Empty>
-            The trace <code>{id}</code> is not in memory. Spans arrive within a second of the response, and
-            only the newest traces of this run are kept. Requests for the cluster’s status are left out.
+            The trace <code>{id}</code> was not kept. The cluster has in memory only the newest 1,000 traces
+            since it started, among them the latest failures of each kind. It keeps no successful request for
+            its status.
           </Empty>
         </Card>
       ) : (

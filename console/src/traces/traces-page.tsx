@@ -1,16 +1,11 @@
-import type { TraceList } from '@circlet/shared/api/dev.ts';
 import type { VNode } from 'preact';
-import { useState } from 'preact/hooks';
-import { readDev } from '../shell/dev-routes.ts';
+import { useKept } from '../shell/kept.ts';
 import { href, Link, navigate, useRoute } from '../shell/router.tsx';
 import { useSession } from '../shell/session.ts';
-import { plural } from '../ui/format.ts';
-import { useLoad } from '../ui/load.ts';
 import { Card, PageHeader } from '../ui/parts.tsx';
-import { Empty, Loaded } from '../ui/states.tsx';
 import { TraceLink } from '../ui/trace-link.tsx';
 import { traceIdIn } from './layout.ts';
-import { TraceTable } from './trace-table.tsx';
+import { RecentTraces } from './recent-traces.tsx';
 import { TraceView } from './trace-view.tsx';
 import './traces.css';
 
@@ -57,59 +52,20 @@ function SearchField({ label, query }: { readonly label: string; readonly query:
 
 function LocalTraces({ query }: { readonly query: string }): VNode {
   const id = traceIdIn(query);
+  const list = useKept('search for traces', () => ({ query: '' }));
+  if (id === undefined) list.query = query;
   return (
     <>
       <div class="row">
-        <SearchField label="Search by bucket, status, span name or trace id" query={query} />
+        <SearchField label="Search by bucket, status, code, span or trace id" query={query} />
         {id !== undefined && (
-          <Link to={href('traces')} class="trace-back">
-            All traces
+          <Link to={href('traces', { q: list.query })} class="trace-back">
+            Back to the list
           </Link>
         )}
       </div>
       {id === undefined ? <RecentTraces query={query.trim()} /> : <TraceView id={id} />}
     </>
-  );
-}
-
-function RecentTraces({ query }: { readonly query: string }): VNode {
-  const { circlet } = useSession();
-  const [isLive, setLive] = useState(true);
-  const [withConsole, setWithConsole] = useState(false);
-  const path = `/traces?${new URLSearchParams({ q: query, console: withConsole ? '1' : '0' })}`;
-  const load = useLoad((signal) => readDev<TraceList>(circlet, path, signal), [path], {
-    everyMs: isLive ? 1_000 : undefined,
-  });
-  const actions = (
-    <>
-      <label class="muted">
-        <input type="checkbox" checked={withConsole} onChange={() => setWithConsole(!withConsole)} /> Include
-        the console’s requests
-      </label>
-      <button type="button" class="small" onClick={() => setLive(!isLive)}>
-        {isLive ? 'Pause' : 'Resume'}
-      </button>
-    </>
-  );
-  return (
-    <Card title="Recent traces" actions={actions}>
-      <Loaded load={load} what="the traces">
-        {({ traces, omitted }) =>
-          traces.length === 0 ? (
-            <Empty>
-              {query === ''
-                ? 'There are no traces yet. Read or write a key with a client, and its trace appears here.'
-                : 'No recent trace matches this search.'}
-            </Empty>
-          ) : (
-            <>
-              <TraceTable label="Recent traces" traces={traces} />
-              {omitted > 0 && <p class="muted">Narrow the search to see {plural(omitted, 'older trace')}.</p>}
-            </>
-          )
-        }
-      </Loaded>
-    </Card>
   );
 }
 

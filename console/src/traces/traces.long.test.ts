@@ -1,6 +1,6 @@
 import { describe, expect, it } from 'vitest';
 import { browserForFile, expectToFit, NO_CHROMIUM, PATIENCE } from '../../testing/browser.ts';
-import { devClusterForFile } from '../../testing/dev-cluster.ts';
+import { devClusterForFile, devClusterForTest } from '../../testing/dev-cluster.ts';
 
 const [url, linked] = await Promise.all([
   devClusterForFile(),
@@ -8,8 +8,8 @@ const [url, linked] = await Promise.all([
 ]);
 const open = browserForFile();
 
-const dev = (path: string, method = 'POST') =>
-  fetch(`${url}/dev${path}`, { method, headers: { 'circlet-dev': '1' } });
+const dev = (path: string, method = 'POST', base = url) =>
+  fetch(`${base}/dev${path}`, { method, headers: { 'circlet-dev': '1' } });
 
 async function put(key: string): Promise<string> {
   const response = await fetch(`${url}/v1/kv/b/${key}?w=all`, { method: 'PUT', body: 'v' });
@@ -77,6 +77,65 @@ describe.skipIf(NO_CHROMIUM)('the traces page', () => {
     await page.getByRole('link', { name: id }).click();
     await page.getByRole('heading', { name: 'PUT /v1/kv/{bucket}/{key}' }).waitFor();
   }, 120_000);
+
+  it('the waterfall of a failed put names the nodes that have not answered yet, or were not asked', async () => {
+    const { url: own } = await devClusterForTest();
+    const page = await open(`${own}/console/traces`);
+    const attempt = () => fetch(`${own}/v1/kv/b/k?timeout=500`, { method: 'PUT', body: 'v' });
+    const openTraceOf = ({ headers }: Response) =>
+      page.getByRole('searchbox').fill(headers.get('circlet-trace-id') ?? '');
+    const lines = (text: string) => () =>
+      page.locator('summary, .waterfall-skipped').filter({ hasText: text }).allInnerTexts();
+    await expect.poll(async () => (await attempt()).status, PATIENCE).toBe(204);
+    for (const name of ['storage-1', 'storage-2']) await dev(`/replicas/${name}/cut-off`, 'POST', own);
+    await openTraceOf(await attempt());
+    await expect.poll(lines('no answer yet'), PATIENCE).toContainEqual(expect.stringMatching(/storage-[12]/));
+    await expectToFit(page, 'traces-open');
+
+    await expect
+      .poll(async () => await (await dev('/replicas', 'GET', own)).json(), PATIENCE)
+      .toMatchObject({ replicas: [{}, { isUsable: false }, { isUsable: false }] });
+    await openTraceOf(await attempt());
+    await expect
+      .poll(lines('not asked'), PATIENCE)
+      .toEqual(expect.arrayContaining([1, 2].map((n) => `storage-${n} not asked: does not answer`)));
+    await expectToFit(page, 'traces-skipped');
+
+    await page.getByRole('searchbox').fill('quorum_unavailable');
+    await page.setViewportSize({ width: 360, height: 740 });
+    const status = await page.getByText('503', { exact: true }).first().boundingBox();
+    expect(status && status.x + status.width).toBeLessThan(340);
+    await expectToFit(page, 'traces-failed');
+  }, 120_000);
+
+  it('the keyboard pauses the list, which is as it was after a visit to one of its traces', async () => {
+    for (let i = 0; i < 40; i++) await put(`row-${i}`);
+    const page = await open(`${url}/console/traces?q=put`);
+    await page.getByLabel('Include the console').check();
+    await page.getByRole('table').locator('..').press('Tab');
+    await page.getByRole('button', { name: 'Resume' }).waitFor();
+    const rows = await page.getByRole('row').allInnerTexts();
+    const link = page.getByRole('table').getByRole('link').nth(35);
+    await link.focus();
+    const top = await page.evaluate(() => scrollY);
+    await page.keyboard.press('Enter');
+    await page.getByRole('img', { name: 'Time axis' }).waitFor();
+    const newer = await put('newer');
+    await page.getByRole('link', { name: 'Back to the list' }).click();
+    await link.and(page.locator(':focus')).waitFor();
+    expect(await page.getByRole('row').allInnerTexts()).toEqual(rows);
+    expect(await page.evaluate(() => scrollY)).toBe(top);
+    expect(await page.getByLabel('Include the console').isChecked()).toBe(true);
+    await page.getByRole('button', { name: 'Resume' }).click();
+    await page.getByRole('row', { name: newer }).waitFor();
+  }, 120_000);
+
+  it("a failed request for the cluster's status has the trace that its response promises", async () => {
+    const { headers } = await fetch(`${url}/v1/cluster/traffic?load=maybe`);
+    expect(headers.get('circlet-traced')).toBe('true');
+    const page = await open(`${url}/console/traces?id=${headers.get('circlet-trace-id')}`);
+    await page.getByRole('heading', { name: 'GET /v1/cluster/traffic' }).waitFor();
+  });
 
   it('with --jaeger-url and no local traces, a trace id links to Jaeger', async () => {
     const id = 'a'.repeat(32);

@@ -1,10 +1,10 @@
 import type { TraceSpan } from '@circlet/shared/api/dev.ts';
-import type { VNode } from 'preact';
+import { Fragment, type VNode } from 'preact';
 import { formatDuration } from '../ui/format.ts';
 import { nodeColor } from '../ui/node-color.ts';
-import { NodeName } from '../ui/parts.tsx';
+import { Badge, NodeName } from '../ui/parts.tsx';
 import { TraceLink } from '../ui/trace-link.tsx';
-import { type Row, rowsOf, ticksOf } from './layout.ts';
+import { type Row, rowsOf, skippedBy, ticksOf } from './layout.ts';
 
 interface Axis {
   readonly startMs: number;
@@ -17,6 +17,8 @@ const SHORTEST_AXIS_MS = 0.01;
 /** Further right, a tick has no room for its label. */
 const LABELLED_SHARE = 0.85;
 const INDENT_MAX = 8;
+
+const indentOf = (depth: number): string => `${Math.min(depth, INDENT_MAX)}em`;
 
 /** The spans of one trace on a time axis. Each opens to show its attributes. */
 export function Waterfall({ spans }: { readonly spans: readonly TraceSpan[] }): VNode {
@@ -54,7 +56,14 @@ export function Waterfall({ spans }: { readonly spans: readonly TraceSpan[] }): 
         <span class="num">Duration</span>
       </div>
       {rows.map((row, i) => (
-        <SpanLine key={row.span.spanId} row={row} node={nodes[i]} axis={axis} />
+        <Fragment key={row.span.spanId}>
+          <SpanLine row={row} node={nodes[i]} axis={axis} />
+          {skippedBy(row.span).map(({ node, why }) => (
+            <p key={node} class="waterfall-skipped" style={{ marginLeft: indentOf(row.depth + 2) }}>
+              {node} <Badge tone="bad">not asked: {why}</Badge>
+            </p>
+          ))}
+        </Fragment>
       ))}
     </div>
   );
@@ -80,15 +89,16 @@ function SpanLine({
   readonly node: string | undefined;
   readonly axis: Axis;
 }): VNode {
-  const { name, startMs, endMs, events, error } = span;
+  const { name, startMs, endMs, events, error, isOpen } = span;
   const at = (ms: number): string => axis.share(ms - axis.startMs);
-  const color = error !== undefined ? 'var(--bad)' : node && nodeColor(node);
+  const color = error !== undefined ? 'var(--bad)' : isOpen ? 'var(--warn)' : node && nodeColor(node);
   return (
     <details>
       <summary class="waterfall-line">
-        <span class="waterfall-name" style={{ paddingLeft: `${Math.min(depth, INDENT_MAX)}em` }}>
+        <span class="waterfall-name" style={{ paddingLeft: indentOf(depth) }}>
           {name} {node && span.kind === 'server' && <span class="muted">on {node}</span>}{' '}
           {error !== undefined && <span class="badge bad">{error}</span>}
+          {isOpen && <Badge tone="warn">{span.kind === 'client' ? 'no answer yet' : 'still running'}</Badge>}
         </span>
         <span class="waterfall-track">
           {axis.ticks.map((ms) => (

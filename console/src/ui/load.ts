@@ -124,4 +124,5 @@ export function useAction(causes: readonly unknown[] = []): Action {
   return { isBusy, error, run: (work) => void perform(work) };
 }
 
-const asError = (thrown: unknown): Error => (thrown instanceof Error ? thrown : new Error(String(thrown)));
+export const asError = (thrown: unknown): Error =>
+  thrown instanceof Error ? thrown : new Error(String(thrown));

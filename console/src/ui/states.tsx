@@ -48,7 +48,7 @@ export function Failure({ title, error, retry }: FailureProps): VNode {
   return (
     <Notice tone={isForbidden ? 'info' : 'bad'} title={title}>
       {reasonOf(error)} {outcomeOf(error)}{' '}
-      {known?.traceId !== undefined && !isForbidden && (
+      {known?.traceId !== undefined && known.problem?.traced && !isForbidden && (
         <>
           Trace <TraceLink id={known.traceId} />{' '}
         </>
