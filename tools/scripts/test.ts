@@ -17,7 +17,7 @@ const INTEGRATION = ['integration', 'integration-isolated', 'auto-batch'];
  * runtimes and proxies, real processes under kills, and the Python and Go clients.
  */
 const CI_FILES = [
-  'console/',
+  'console/src/',
   'client/src/runtimes.long.test.ts',
   'client/src/proxies.long.test.ts',
   'cluster/e2e/failover.cluster.long.test.ts',

@@ -1,5 +1,5 @@
 import type { VNode } from 'preact';
-import { useEffect, useState } from 'preact/hooks';
+import { useEffect, useLayoutEffect, useState } from 'preact/hooks';
 import { useSession } from '../shell/session.ts';
 import { Confirm } from '../ui/confirm.tsx';
 import { listOf, plural } from '../ui/format.ts';
@@ -25,6 +25,8 @@ export function BulkDelete({ address, selected, hasKeys, onDeleted }: BulkDelete
   const [deleted, setDeleted] = useState<number>();
   const [stopping, setStopping] = useState<AbortController>();
   useEffect(() => () => stopping?.abort(), [stopping]);
+  // The question must not outlast the ticks that it is about.
+  useLayoutEffect(() => ask(undefined), [selected.length]);
   const { isBusy, error, run } = useAction();
   const remove = async (entries: readonly Entry[]): Promise<void> => {
     const stop = new AbortController();

@@ -26,7 +26,7 @@ export function Connect({ space }: { readonly space: KeySpace }): VNode {
   return (
     <Card title="Connect" hint={hint} actions={choice}>
       {install !== undefined && (
-        <Copyable caption={`Install, with your clone of Circlet for ${CLONE}`} text={install} />
+        <Copyable caption={`Install (replace ${CLONE} with your clone of Circlet)`} text={install} />
       )}
       {file && <Copyable caption={`Save as ${file.name}`} text={file.code} />}
       <Copyable caption="Run" text={run} />

@@ -1,8 +1,12 @@
+import { execFile } from 'node:child_process';
+import { join } from 'node:path';
+import { promisify } from 'node:util';
 import { connect } from '@circlet/client/index.ts';
 import { embeddedClusterForFile } from '@circlet/cluster/testing/fixtures.ts';
 import { describe, expect, it } from 'vitest';
 import { browserForFile, expectToFit, NO_CHROMIUM } from '../../testing/browser.ts';
 
+const CIRCLET = join(import.meta.dirname, '../../../cli/bin/circlet.mjs');
 const cluster = await embeddedClusterForFile();
 const { raw } = connect({ url: cluster.url });
 const open = browserForFile();
@@ -34,5 +38,18 @@ describe.skipIf(NO_CHROMIUM).each([
     await page.getByRole('button', { name: 'Create', exact: true }).click();
     await page.getByRole('button', { name: 'Edit', exact: true }).waitFor();
     expect((await raw.keyPage(bucket, { atomic })).keys).toEqual(['k']);
+  });
+
+  it('the commands under Connect work when pasted, whatever the bucket is called', async () => {
+    const bucket = `-Ada's "${kind}" $list`;
+    const page = await open(linkTo(atomic, { bucket }));
+    await page.getByRole('link', { name: 'Connect' }).click();
+    for (const name of ['curl', 'Command line']) {
+      await page.getByRole('combobox', { name: 'Language' }).selectOption(name);
+      const script = `circlet() { "${process.execPath}" "${CIRCLET}" "$@"; }\n${await page.getByRole('figure', { name: 'Run' }).locator('pre').textContent()}`;
+      expect((await promisify(execFile)('sh', ['-ec', script])).stdout).toMatch(/"world"$/);
+      expect((await raw.delete(bucket, 'hello', { atomic })).existed).toBe(true);
+    }
+    await expectToFit(page, `keys-connect-${kind}`);
   });
 });
