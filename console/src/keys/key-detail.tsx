@@ -8,7 +8,7 @@ import { Badge, Card, Notice } from '../ui/parts.tsx';
 import { Loaded } from '../ui/states.tsx';
 import { TraceLink } from '../ui/trace-link.tsx';
 import { type KeyName, keyParams, kindOf } from './address.ts';
-import { Live, useRefreshAtExpiry } from './live.tsx';
+import { Live } from './live.tsx';
 import { Name } from './names.tsx';
 import { Replicas } from './replicas.tsx';
 import { readKey, stateOf } from './store.ts';
@@ -43,7 +43,6 @@ export function KeyDetail({ name, onWritten }: KeyDetailProps): VNode {
     const { data, error, refresh } = latest.current.load;
     if (!latest.current.isAtWork && (error || !found || !data || stateOf(found) !== stateOf(data))) refresh();
   };
-  useRefreshAtExpiry(load.data?.siblings, load.refresh, { isPaused: isAtWork });
   const heading = useRef<HTMLHeadingElement>(null);
   const focusHeading = (): void => heading.current?.focus();
   useLayoutEffect(focusHeading, [writes]);

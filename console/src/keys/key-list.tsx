@@ -1,5 +1,5 @@
 import type { ComponentChildren, VNode } from 'preact';
-import { useLayoutEffect, useState } from 'preact/hooks';
+import { useEffect, useLayoutEffect, useState } from 'preact/hooks';
 import { navigate } from '../shell/router.tsx';
 import { useSession } from '../shell/session.ts';
 import { formatCount, plural } from '../ui/format.ts';
@@ -10,7 +10,7 @@ import { isSearch, type KeysAddress, keysHref, listHref } from './address.ts';
 import { BulkDelete } from './bulk-delete.tsx';
 import { DELIMITERS } from './folders.ts';
 import { KeyTable } from './key-table.tsx';
-import { Live, useRefreshAtExpiry } from './live.tsx';
+import { Live } from './live.tsx';
 import { LockQueues } from './lock.tsx';
 import { OtherKeys } from './other-kind.tsx';
 import { SCAN_KEYS_MAX, searchKeys } from './scan.ts';
@@ -44,10 +44,16 @@ export function KeyList({ address, writes, onWritten }: KeyListProps): VNode {
   // A delete never includes an entry that the page no longer shows.
   const selected = entries.filter((entry) => ticked.some(({ key }) => key === entry.key));
   const isPaused = selected.length > 0;
-  useRefreshAtExpiry(load.data?.entries, load.refresh, {
-    isPaused: isPaused || searches,
-    waitSecondsMax: EXPIRY_WAIT_SECONDS_MAX,
-  });
+  // A watch does not report that a key has expired.
+  useEffect(() => {
+    const seconds = Math.min(
+      EXPIRY_WAIT_SECONDS_MAX,
+      ...entries.map(({ ttlSeconds }) => ttlSeconds ?? Infinity),
+    );
+    const timer =
+      isPaused || searches || !load.data ? undefined : setTimeout(load.refresh, Math.max(1, seconds) * 1000);
+    return () => clearTimeout(timer);
+  }, [load.data, isPaused]);
   const mayDelete = may('write', bucket);
   return (
     <section class="card key-list" aria-label={atomic ? 'Atomic keys' : 'Keys'}>

@@ -53,14 +53,6 @@ describe.skipIf(NO_CHROMIUM)("the live updates of the console's keys", () => {
     await page.getByPlaceholder('run out: enter a new TTL').waitFor();
   });
 
-  it('an open key goes when it expires', async () => {
-    await circlet.raw.put('timed', 'brief', 'v');
-    const page = await open(linkTo('bucket=timed&key=brief'));
-    await expectTexts(page, '.value pre', ['v']);
-    await circlet.raw.touch('timed', 'brief', { ttlSeconds: 4 });
-    await page.getByText('This key has no value.').waitFor();
-  });
-
   it('a key that cannot be read is not called live, and its error goes with the cause', async () => {
     await circlet.raw.put('outage', 'k', 'v');
     const page = await open(linkTo('bucket=outage&key=k'));

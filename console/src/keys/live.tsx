@@ -1,6 +1,6 @@
 import type { RawClient } from '@circlet/client/index.ts';
 import type { VNode } from 'preact';
-import { useEffect, useMemo, useRef, useState } from 'preact/hooks';
+import { useEffect, useRef, useState } from 'preact/hooks';
 import { useSession } from '../shell/session.ts';
 import { Badge } from '../ui/parts.tsx';
 import type { KeySpace } from './address.ts';
@@ -75,24 +75,6 @@ export function Live({ range, isPaused, hasFailed, isLarge = false, refresh }: L
       )}
     </span>
   );
-}
-
-/**
- * A watch does not report that a value has expired. This refreshes when the first of the loaded values does, or after
- * `waitSecondsMax`, unless the view is paused.
- */
-export function useRefreshAtExpiry(
-  values: readonly { readonly ttlSeconds?: number | undefined }[] | undefined,
-  refresh: () => void,
-  { isPaused, waitSecondsMax = 86_400 }: { readonly isPaused: boolean; readonly waitSecondsMax?: number },
-): void {
-  const loadedAtMs = useMemo(() => Date.now(), [values]);
-  useEffect(() => {
-    if (values === undefined || isPaused) return undefined;
-    const seconds = Math.min(waitSecondsMax, ...values.map(({ ttlSeconds }) => ttlSeconds ?? Infinity));
-    const timer = setTimeout(refresh, loadedAtMs + Math.max(1, seconds) * 1000 - Date.now());
-    return () => clearTimeout(timer);
-  }, [values, isPaused]);
 }
 
 async function follow(
