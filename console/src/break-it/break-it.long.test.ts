@@ -84,6 +84,7 @@ describe.skipIf(NO_CHROMIUM)('the page "Break it"', () => {
       .getByRole('alert')
       .filter({ hasText: 'Start or reconnect storage-0 and storage-2 first.' });
     await refusal.waitFor();
+    expect(await refusal.innerText()).toMatch(/Trace \w+ was not kept\./);
     expect(await refusal.getByRole('link').count()).toBe(0);
     await press(page, 'Write a stream of keys');
     const failure = page.getByText('The stream’s last request failed.');

@@ -48,9 +48,9 @@ export function Failure({ title, error, retry }: FailureProps): VNode {
   return (
     <Notice tone={isForbidden ? 'info' : 'bad'} title={title}>
       {reasonOf(error)} {outcomeOf(error)}{' '}
-      {known?.traceId !== undefined && known.problem?.traced && !isForbidden && (
+      {known?.traceId !== undefined && !isForbidden && (
         <>
-          Trace <TraceLink id={known.traceId} />{' '}
+          Trace <TraceLink id={known.traceId} isKept={known.problem?.traced === true} />{' '}
         </>
       )}
       {retry && !isForbidden && (
