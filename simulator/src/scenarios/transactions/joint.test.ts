@@ -93,7 +93,7 @@ describe('on three nodes', () => {
 
 it('keys with different owners take two phases', () => {
   const tx = new TransactionStory({ commitsJointly: true, storage: 6 });
-  const commands = Object.fromEntries([...'abcdef'].map((name) => [name, increment()]));
+  const commands = Object.fromEntries(['a', 'b', 'c', 'd', 'e', 'f'].map((name) => [name, increment()]));
   expect(requestsOf(tx, () => tx.committed('p', commands))).not.toContain('proposeAll');
 });
 

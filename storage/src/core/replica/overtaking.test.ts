@@ -35,6 +35,12 @@ it('only a read of a key that the unsynced commit did not write may overtake it'
   expect(allowed(read(1), read(2), { kind: 'heartbeat', id: 1, sentMs: 0 })).toEqual([false, true, false]);
 });
 
+it('a read does not overtake a waiting joint commit of any of its keys', () => {
+  const entries = [2, 3].map((key) => ({ key: keyOf(key), state: new Uint8Array(0) }));
+  const vote: Message = { kind: 'voteAll', id: 1, deadlineMs: 0, key: keyOf(2), verdict: 'staged', entries };
+  expect(allowed(vote, read(3), read(4))).toEqual([false, false, true]);
+});
+
 it('a read does not overtake a waiting write of its key', () => {
   expect(allowed(read(2), merge(2), read(2), read(3))).toEqual([true, false, false, true]);
 });

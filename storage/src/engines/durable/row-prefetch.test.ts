@@ -44,6 +44,27 @@ it('requests for one key share a load and keep their order, even if prefetching 
   expect(prefetch.isActive).toBe(false);
 });
 
+it('a joint commit loads all its rows at once, and goes to the node after the last', async () => {
+  const { prefetch, loads, released } = prefetching();
+  const entries = ['a', 'b'].map((name) => ({ key: Buffer.from(name), state: new Uint8Array(0) }));
+  const vote = {
+    kind: 'voteAll',
+    id: 1,
+    deadlineMs: 0,
+    key: Buffer.from('a'),
+    verdict: 'staged',
+    entries,
+  } as const;
+  prefetch.admit(vote, () => released.push('vote'));
+  expect(loads).toHaveLength(2);
+  loads[0]?.();
+  await vi.advanceTimersByTimeAsync(0);
+  expect(released).toEqual([]);
+  loads[1]?.();
+  await vi.advanceTimersByTimeAsync(0);
+  expect(released).toEqual(['vote']);
+});
+
 it('at most 1,024 requests wait for the disk, and all go to the node when no load ends', () => {
   const { released, admit } = prefetching();
   vi.advanceTimersByTime(200);
