@@ -17,15 +17,15 @@ export interface KeptDraft<T> {
 /** Unsaved work, which survives links, a reload and a new sign-in. A token with another name does not see it. */
 export function useKeptDraft<T>(subject: string): KeptDraft<T> {
   const id = PREFIX + JSON.stringify([useSession().name, subject]);
-  const initial = useMemo(() => ({ value: load<T>(id), isStored: true }), [id]);
+  const initial = useMemo(() => ({ value: load(id) as T | undefined, isStored: true }), [id]);
   const [state, setState] = useKeptState(id, initial);
   return { ...state, set: (value) => setState({ value, isStored: store(id, value) }) };
 }
 
-function load<T>(id: string): T | undefined {
+function load(id: string): unknown {
   const json = storage()?.getItem(id);
   if (!json) return undefined;
-  return JSON.parse(json, (name, field) => (name === 'bytes' ? Uint8Array.fromBase64(field) : field)) as T;
+  return JSON.parse(json, (name, field) => (name === 'bytes' ? Uint8Array.fromBase64(field) : field));
 }
 
 function store(id: string, value: unknown): boolean {

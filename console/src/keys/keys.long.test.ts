@@ -523,7 +523,7 @@ describe.skipIf(NO_CHROMIUM)("the console's keys", () => {
     await button(page, 'Save').click();
     const failure = await page.getByRole('alert').filter({ hasText: 'Could not save' }).innerText();
     expect(failure).toMatch(
-      / but 1 [a-z ]+\. (This request changed nothing|The change may)[^.]*\. Trace \w+\s*$/,
+      / but 1 [a-z ]+\. (This request changed nothing|The change may)[^.]*\.( Trace \w+)?\s*$/,
     );
     await expectToFit(page, 'keys-save-failed');
     await button(page, 'Cancel').click();

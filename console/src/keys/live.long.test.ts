@@ -50,7 +50,9 @@ describe.skipIf(NO_CHROMIUM)("the live updates of the console's keys", () => {
     await page.getByRole('button', { name: 'Edit', exact: true }).click();
     await page.getByPlaceholder(/unchanged: expires in \d+ seconds/).waitFor();
     await page.clock.setFixedTime(Date.parse(expiresAt) + 60_000);
-    await page.getByPlaceholder('run out: enter a new TTL').waitFor();
+    await expect
+      .poll(() => page.getByLabel('TTL in seconds').getAttribute('placeholder'), PATIENCE)
+      .toBe('run out: enter a new TTL');
   });
 
   it('a key that cannot be read is not called live, and its error goes with the cause', async () => {
