@@ -64,7 +64,7 @@ export function addImport(program: Command): void {
     .description(
       'Store the records of a JSON or CSV file (- for stdin), each under the key that --key names. Without --key, ' +
         'the file is a JSON object of keys and values, or one that "circlet export" wrote. Run it again after an ' +
-        'interruption or a failure: with the same token, no record is stored twice. A key that has another value gets a sibling, unless ' +
+        'interruption or a failure: with the same token, no record is stored twice. A key that has a value, even an equal one, gets a sibling, unless ' +
         '--replace is given. An atomic key that has another value fails instead.',
     )
     .usage('[options] <bucket> <file>\n       circlet import [options] --all <file>')

@@ -49,7 +49,7 @@ test('a transaction whose response is lost counts once', async () => {
 });
 
 test('--explain shows the steps of a commit and of a refusal', async () => {
-  expect((await run(signUp(), '--explain')).stderr).toMatch(/^joint.*staged.*granted/ms);
+  expect((await run(signUp(), '--explain')).stderr).toMatch(/^joint commit of all keys.*staged.*granted/ms);
   expect((await run(signUp(), '--explain')).stderr).toMatch(/^joint.*refused.*granted/ms);
 });
 

@@ -118,6 +118,16 @@ async function send(
   return jsonOf(response, COMMITTED, 'unknown') as TransactionResult;
 }
 
+function titleOf({
+  name,
+  operation,
+  attempt,
+}: NonNullable<Explanation['operations'][number]['step']>): string {
+  return name === 'joint'
+    ? 'joint commit of all keys'
+    : `${name} operation ${operation} in attempt ${attempt}`;
+}
+
 function formatSteps({ traceId, operations, operationsOmitted, attempts = [] }: Explanation): string {
   const lines = attempts.map(({ attempt, afterMs, tookMs, outcome, blocked }) => {
     const where = blocked.length === 0 ? '' : ` at operation ${blocked.join(', ')}`;
@@ -126,9 +136,7 @@ function formatSteps({ traceId, operations, operationsOmitted, attempts = [] }: 
   if (operationsOmitted !== undefined)
     lines.push(`${plural(operationsOmitted, 'step')} did not fit the response`);
   const named = operations.map(({ step, ...each }) =>
-    step
-      ? { ...each, does: printable(`${step.name} operation ${step.operation} in attempt ${step.attempt}`) }
-      : each,
+    step ? { ...each, does: printable(titleOf(step)) } : each,
   );
   return `${lines.join('\n')}\n\n${formatExplanation(explanationOf({ traceId, operations: named }))}`;
 }

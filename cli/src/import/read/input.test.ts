@@ -70,6 +70,7 @@ test.each<[string, string | Buffer, Partial<Read>, ...string[]]>([
   ['trim.csv', 'id,name\n1 , Zoë\n2,Bob \n', { notes: [] }, '--trim'],
   ['title.csv', `Customers;\n;\n${CSV.replaceAll(',', ';')}`, { titleLines: 1, blankRows: 1 }],
   ['long-title.csv', `"Best, of,all\n${CSV}`, { titleLines: 1 }, '--header-line', '2'],
+  ['far-header.csv', '\n'.repeat(10_000) + CSV, { blankRows: 10_000 }, '--header-line', '10001'],
   ['mark.csv', `\uFEFF${CSV}`, { notes: [] }],
   ['mark-wins.csv', `\uFEFF${CSV}`, { encoding: 'utf-8' }, '--encoding', 'latin1'],
   ['utf-16le.csv', utf16(`\uFEFF${CSV}`), { encoding: 'utf-16le' }],

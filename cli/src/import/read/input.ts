@@ -2,6 +2,7 @@ import { type Command, InvalidArgumentError, Option } from 'commander';
 import { wholeNumber } from '../../support/settings.ts';
 import type { Chunk } from '../importer.ts';
 import type { InputSummary } from '../report/remarks.ts';
+import { BLANK_RUN_MAX } from '../report/remarks.ts';
 
 export type { InputSummary };
 
@@ -56,7 +57,7 @@ export function addInputOptions(command: Command): void {
     .option(
       '--header-line <n>',
       'CSV: the line that names the columns (default: the first with the key column)',
-      wholeNumber(1, 10_000),
+      wholeNumber(1, BLANK_RUN_MAX),
     )
     .addOption(
       new Option('--columns <names>', 'CSV without a header: name its columns, as in id,name,price')

@@ -2,7 +2,7 @@ import { formatCount, plural } from '../../output/human.ts';
 import { InputError } from '../read/record.ts';
 
 /** A spreadsheet can write all its 1,048,576 rows, however few are filled. */
-const BLANK_RUN_MAX = 1_100_000;
+export const BLANK_RUN_MAX = 1_100_000;
 
 /** How the input was read, and what was left out of it. */
 export interface InputSummary {

@@ -65,3 +65,11 @@ test('the report of an empty import has a zero rate and no latencies', () => {
   expect(document).toMatchObject({ recordsPerSecond: 0, latencyMs: { p50: null, p99: null, max: null } });
   expect(formatReport(document)).toContain('latency        -\n');
 });
+
+test.each([
+  [{}, 'they become siblings'],
+  [{ replace: true }, ': the last one wins'],
+  [{ ifAbsent: true }, ': the first one wins'],
+])('with the options %j, the report says of repeated keys "%s"', (mode, text) => {
+  expect(formatReport({ ...report(new Tally()), repeatedKeys: 2 }, mode)).toContain(text);
+});

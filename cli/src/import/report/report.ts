@@ -84,6 +84,7 @@ export function reportOf(facts: {
 /** The options that decide what happens to a key that has another value. */
 interface Mode {
   readonly replace?: boolean | undefined;
+  readonly ifAbsent?: boolean | undefined;
   readonly atomic?: boolean | undefined;
 }
 
@@ -130,11 +131,12 @@ function alreadyThere({ alreadyThere: present, unchanged }: Report, { replace, a
   if (present !== null)
     return `${formatCount(present)} with another value, left as they were; ${formatCount(unchanged)} of the stored ones unchanged`;
   if (atomic === true) return `${formatCount(unchanged)} unchanged`;
-  return 'not checked: a record repeated with the same token is not stored twice; beside another value it becomes a sibling, unless --replace is given';
+  return 'not checked: a record repeated with the same token is not stored twice; beside any other write it becomes a sibling, unless --replace is given';
 }
 
-function repeatedKeys({ replace, atomic }: Mode): string {
+function repeatedKeys({ replace, ifAbsent, atomic }: Mode): string {
   if (replace === true) return 'the last one wins';
+  if (ifAbsent === true) return 'the first one wins';
   return `${atomic === true ? 'only one of them is stored' : 'they become siblings'}; with --replace the last one wins`;
 }
 

@@ -115,7 +115,7 @@ export class Warnings {
     const { keys, withSiblings } = await this.#sample.check(this.#options.client);
     return (
       withSiblings > 0 &&
-      `${formatCount(withSiblings)} of ${plural(keys, 'key')} checked now ${withSiblings === 1 ? 'has' : 'have'} siblings: the import added its value beside another value or a delete. Import with --replace to keep only the imported value.`
+      `${formatCount(withSiblings)} of ${plural(keys, 'key')} checked now ${withSiblings === 1 ? 'has' : 'have'} siblings: the import added its value beside an earlier value or a delete. Import with --replace to keep only the imported value.`
     );
   }
 }
