@@ -144,4 +144,33 @@ describe.skipIf(NO_CHROMIUM)('the traces page', () => {
       `http://127.0.0.1:16686/jaeger/trace/${id}`,
     );
   }, 120_000);
+
+  it('a failed save links to its trace', async () => {
+    const own = await devClusterForTest();
+    await fetch(`${own.url}/v1/kv/b/k`, { method: 'PUT', body: 'v' });
+    const page = await open(`${own.url}/console/keys?bucket=b&key=k`);
+    await page.getByRole('button', { name: 'Edit' }).click();
+    for (const node of ['storage-1', 'storage-2'])
+      expect((await dev(`/replicas/${node}/stopped`, 'POST', own.url)).status).toBe(204);
+    await page.getByRole('button', { name: 'Save' }).click();
+    await page.getByRole('alert').filter({ hasText: 'Could not save' }).getByRole('link').click();
+    await page.getByRole('img', { name: 'Time axis' }).waitFor();
+  }, 120_000);
+
+  it('the problem code of a trace fits on a phone', async () => {
+    const own = await devClusterForTest();
+    for (const node of ['storage-1', 'storage-2'])
+      expect((await dev(`/replicas/${node}/stopped`, 'POST', own.url)).status).toBe(204);
+    await fetch(`${own.url}/v1/kv/b/k`, { method: 'PUT', body: 'v' });
+    const page = await open(`${own.url}/console/traces`);
+    await page.setViewportSize({ width: 360, height: 740 });
+    const clipped = await page
+      .locator('.trace-rows code')
+      .first()
+      .evaluate(
+        (code) =>
+          code.getBoundingClientRect().right - (code.closest('.scroll')?.getBoundingClientRect().right ?? 0),
+      );
+    expect(clipped).toBeLessThanOrEqual(0);
+  }, 120_000);
 });
