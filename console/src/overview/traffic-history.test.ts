@@ -20,7 +20,7 @@ function gets(
 }
 
 function recentOf(...responses: readonly Traffic[]): Recent {
-  const history = new TrafficHistory();
+  const history = new TrafficHistory({ localTraces: false });
   for (const traffic of responses) history.add(traffic);
   return history.recent;
 }
@@ -61,4 +61,16 @@ it('the load leaves out a coordinator that has not answered lately', () => {
   const load = { total: 5, refused: 0, busiest: [] };
   const responses = [60, 80, 100].map((until) => ({ ...gets(`${until}`, [0, until], {}), load }));
   expect(recentOf(...responses).load).toMatchObject({ coordinators: 2, total: 10 });
+});
+
+it.each([
+  [true, []],
+  [false, ['t']],
+])('if localTraces is %s, a failure from before a restart has the traces %j', (localTraces, traceIds) => {
+  const failure = { code: 'timeout', status: 504, bucket: 'b', count: 1, lastAt: iso(9), traceIds: ['t'] };
+  const history = new TrafficHistory({ localTraces });
+  history.add({ ...gets('a', [0, 14], {}), failures: [failure] });
+  expect(history.recent.failures).toEqual([failure]);
+  history.add(gets('b', [17, 20], {}));
+  expect(history.recent.failures).toEqual([{ ...failure, traceIds }]);
 });

@@ -1,4 +1,5 @@
 import { combined, type CombinedLoad } from '@circlet/shared/api/busiest.ts';
+import type { ConsoleSettings } from '@circlet/shared/api/console.ts';
 import type { Traffic } from '@circlet/shared/api/traffic.ts';
 
 const KINDS = ['reads', 'writes', 'bulk', 'failed'] as const;
@@ -64,6 +65,12 @@ const MEASURED_MS_MIN = 2_000;
  */
 export class TrafficHistory {
   private readonly responses = new Map<string, Traffic>();
+  /** A coordinator that keeps its own traces loses them in a restart. */
+  private readonly hasLocalTraces: boolean;
+
+  constructor({ localTraces }: Pick<ConsoleSettings, 'localTraces'>) {
+    this.hasLocalTraces = localTraces;
+  }
 
   add(traffic: Traffic): void {
     this.responses.set(traffic.instance, traffic);
@@ -92,7 +99,7 @@ export class TrafficHistory {
       coordinators: current.length,
       requests: count('reads') + count('writes') + count('bulk'),
       failed: count('failed'),
-      failures: failuresOf(responses),
+      failures: failuresOf(responses, this.hasLocalTraces ? current : responses),
       lastFailedMs: failures.length === 0 ? undefined : Math.max(...failures.map(({ endMs }) => endMs)),
       load: combined(fresh.flatMap(({ load }) => load ?? [])),
     };
@@ -124,9 +131,13 @@ function stretchesOf(responses: readonly Traffic[]): Stretch[] {
   return stretches;
 }
 
-function failuresOf(responses: readonly Traffic[]): Failure[] {
+function failuresOf(responses: readonly Traffic[], withTraces: readonly Traffic[]): Failure[] {
   const merged = new Map<string, Failure>();
-  const all = responses.flatMap(({ failures = [] }) => failures);
+  const all = responses.flatMap((response) =>
+    (response.failures ?? []).map((each) =>
+      withTraces.includes(response) ? each : { ...each, traceIds: [] },
+    ),
+  );
   for (const each of all.toSorted((a, b) => b.lastAt.localeCompare(a.lastAt))) {
     const id = JSON.stringify([each.code, each.bucket]);
     const later = merged.get(id);

@@ -20,7 +20,7 @@ const COLORS: Readonly<Record<Kind, string>> = {
 export function useTraffic(everyMs: number): Load<Recent> {
   const session = useSession();
   // The history outlives the page, so that it remembers the coordinators that have answered.
-  const history = useKept('traffic', () => new TrafficHistory());
+  const history = useKept('traffic', ({ settings }) => new TrafficHistory(settings));
   return useLoad(
     async (signal) => {
       history.add(await session.getJson<Traffic>('/v1/cluster/traffic?load=1', signal));
@@ -84,7 +84,7 @@ function Failures({ failures }: Pick<Recent, 'failures'>): VNode {
             <td class="num">{formatCount(count)}</td>
             <td>{formatTime(lastAt)}</td>
             <td>
-              {traceIds.length === 0 && <span class="muted">not traced</span>}
+              {traceIds.length === 0 && <span class="muted">none kept</span>}
               {traceIds.slice(0, TRACES_SHOWN).map((id) => (
                 <div key={id}>
                   <TraceLink id={id} />
