@@ -24,8 +24,7 @@ describe.skipIf(NO_CHROMIUM)("the console's navigation", () => {
     await page.getByLabel('Zone').focus();
     const top = await page.evaluate(() => scrollY);
     expect(top).toBeGreaterThan(400);
-    // A click would scroll to the tab first.
-    await page.getByRole('link', { name: 'Traces' }).dispatchEvent('click');
+    await page.getByRole('link', { name: 'Traces' }).click();
     await page.getByRole('heading', { name: 'Recent traces' }).waitFor();
     if (way === 'Back') await page.goBack();
     else await page.getByRole('link', { name: 'Ring' }).click();
