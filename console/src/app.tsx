@@ -3,6 +3,7 @@ import { CircletError } from '@circlet/client/index.ts';
 import type { VNode } from 'preact';
 import { useEffect, useState } from 'preact/hooks';
 import { StreamNotice } from './break-it/stream.tsx';
+import { LateFailures } from './keys/writes.tsx';
 import { PAGES } from './pages.ts';
 import { Layout } from './shell/layout.tsx';
 import { loadSettings, openSession, SessionContext } from './shell/session.ts';
@@ -58,6 +59,7 @@ function Connected({ settings, token, signOut }: ConnectedProps): VNode {
     <SessionContext value={session.data}>
       <Layout pages={PAGES} onSignOut={() => signOut()}>
         <StreamNotice />
+        <LateFailures />
       </Layout>
     </SessionContext>
   );

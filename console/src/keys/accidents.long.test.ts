@@ -4,7 +4,7 @@ import { beforeEach, describe, expect, it } from 'vitest';
 import { browserForFile, expectToFit, NO_CHROMIUM, PATIENCE } from '../../testing/browser.ts';
 import { securedClusterForFile, signIn, type Tokens } from '../../testing/secured-cluster.ts';
 
-const grants = [{ buckets: ['*'], may: ['read', 'write', 'list'] }] as const;
+const grants = [{ buckets: ['*'], may: ['read', 'write', 'list', 'admin'] }] as const;
 const TOKENS: Tokens = { ada: grants, bob: grants };
 const cluster = await securedClusterForFile(TOKENS);
 const { raw } = connect({ url: cluster.openUrl });
@@ -39,6 +39,20 @@ async function loseOneResponse(page: Page): Promise<void> {
     await route.fetch();
     await route.abort();
   });
+}
+
+/** Holds back the page's writes until the returned function lets them through, or breaks them off. */
+async function holdWrites(page: Page): Promise<(fate: 'continue' | 'abort') => void> {
+  const { promise, resolve } = Promise.withResolvers<'continue' | 'abort'>();
+  await page.route('**/v1/**', async (route) => {
+    await route[route.request().method() === 'GET' ? 'continue' : await promise]();
+  });
+  return resolve;
+}
+
+async function visit(page: Page, name: string): Promise<void> {
+  await page.getByRole('navigation', { name: 'Pages' }).getByRole('link', { name }).click();
+  await page.getByRole('heading', { name, level: 1 }).waitFor();
 }
 
 describe.skipIf(NO_CHROMIUM)("accidents on the console's keys", () => {
@@ -185,5 +199,146 @@ describe.skipIf(NO_CHROMIUM)("accidents on the console's keys", () => {
     await button(page, 'Save').click();
     await page.getByText('the key has changed since you read it').waitFor();
     expect(await stored('overtaken')).toEqual(['theirs']);
+  });
+
+  it.each([
+    ['an ordinary key', false],
+    ['an atomic key', true],
+  ])('a new expiry of %s does not reach a value that the page has not shown', async (_, atomic) => {
+    await raw.put('unseen', 'k', 'old', { atomic });
+    const page = await openAsAda(`bucket=unseen&atomic=${Number(atomic)}&key=k`);
+    const ttl = async () => (await raw.get('unseen', 'k', { atomic })).siblings[0]?.ttlSeconds;
+    await button(page, 'Change the expiry').click();
+    await page.getByLabel('Time to live', { exact: true }).fill('1');
+    await raw.put('unseen', 'k', 'theirs', atomic ? { atomic } : { replace: true });
+    await button(page, 'Set the expiry').click();
+    await button(page, 'Show the current value').click();
+    expect(await ttl()).toBeUndefined();
+    await page.locator('.value pre', { hasText: 'theirs' }).waitFor();
+    await button(page, 'Set the expiry').click();
+    await page.getByText('The expiry is changed.').waitFor();
+    expect(await ttl()).toBeGreaterThan(3_000);
+  });
+
+  it('the fields take no text during a save, also after a visit to another page', async () => {
+    await raw.put('busy', 'k', 'old');
+    const page = await openAsAda('bucket=busy&key=k');
+    await edit(page, 'mine');
+    const release = await holdWrites(page);
+    await field(page, 'Content type').press('Enter');
+    await button(page, 'Saving…').waitFor();
+    expect(await field(page, 'Value').isEditable()).toBe(false);
+    expect(await page.locator(':focus').textContent()).toBe('Saving…');
+    await visit(page, 'Ring');
+    await page.goBack();
+    expect(await field(page, 'Value').isEditable()).toBe(false);
+    release('continue');
+    await page.locator('.value pre', { hasText: 'mine' }).waitFor();
+  });
+
+  it('a write that fails after the user has left is reported on the open page', async () => {
+    await raw.put('left', 'k', 'v');
+    const page = await openAsAda('bucket=left&key=k');
+    const release = await holdWrites(page);
+    await button(page, 'Delete').click();
+    await button(page, 'Delete the key').click();
+    await visit(page, 'Ring');
+    release('abort');
+    const report = page.getByRole('alert').filter({ hasText: 'The change may still take effect.' });
+    await report.waitFor();
+    await expectToFit(page, 'keys-failed-elsewhere');
+    await report.getByRole('link', { name: 'the ordinary key k in left' }).click();
+    await button(page, 'Edit').waitFor();
+    await button(page, 'Dismiss').click();
+    expect(await report.count()).toBe(0);
+  });
+
+  it('a slow Create leaves the user on the page that they have gone to', async () => {
+    const page = await openAsAda('bucket=slow&view=new&prefix=k');
+    await field(page, 'Value').fill('mine');
+    const release = await holdWrites(page);
+    await button(page, 'Create').click();
+    await visit(page, 'Ring');
+    release('continue');
+    await expect
+      .poll(() => page.evaluate(() => Object.keys(sessionStorage).join()), PATIENCE)
+      .not.toContain('draft');
+    expect(page.url()).toBe(`${cluster.url}/console/ring`);
+    expect(await stored('slow')).toEqual(['mine']);
+  });
+
+  it('the properties keep a draft, and an edit ends what was said of the last save', async () => {
+    const page = await openAsAda('bucket=tuned&view=properties');
+    const limit = page.getByLabel('valueBytes', { exact: true });
+    await limit.fill('99999999');
+    await button(page, 'Save the properties').click();
+    await page.getByText('Could not save the properties.').waitFor();
+    await limit.fill('100');
+    expect.soft(await page.getByRole('alert').count()).toBe(0);
+    await button(page, 'Save the properties').click();
+    await page.getByText('The properties are saved.').waitFor();
+    await limit.fill('200');
+    expect.soft(await page.getByText('The properties are saved.').count()).toBe(0);
+    await page.reload();
+    expect(await limit.inputValue()).toBe('200');
+    await button(page, 'Cancel').click();
+    await button(page, 'Discard the draft').click();
+    await page.getByRole('link', { name: 'Properties' }).click();
+    expect(await limit.inputValue()).toBe('100');
+  });
+
+  it('the draft of a new key stays with its folder and kind', async () => {
+    const page = await openAsAda('bucket=placed&view=new&prefix=z/');
+    await field(page, 'Value').fill('mine');
+    for (const [query, key, value] of [
+      ['prefix=other/', 'other/', ''],
+      ['prefix=z/&atomic=1', 'z/', ''],
+      ['prefix=z/', 'z/', 'mine'],
+    ]) {
+      await page.goto(`${cluster.url}/console/keys?bucket=placed&view=new&${query}`);
+      expect([await field(page, 'Key').inputValue(), await field(page, 'Value').inputValue()]).toEqual([
+        key,
+        value,
+      ]);
+    }
+  });
+
+  it('a Create whose response was lost can be repeated after a visit to another page and a reload', async () => {
+    const page = await openAsAda('bucket=returned&view=new&prefix=k');
+    await field(page, 'Value').fill('mine');
+    await loseOneResponse(page);
+    await button(page, 'Create').click();
+    await page.getByText('The change may still take effect.').waitFor();
+    await visit(page, 'Overview');
+    await page.goBack();
+    await page.reload();
+    await button(page, 'Create').click();
+    await button(page, 'Edit').waitFor();
+    expect(await stored('returned')).toEqual(['mine']);
+  });
+
+  it('a key that cannot be loaded says that its draft is kept', async () => {
+    await raw.put('outage', 'k', 'old');
+    const page = await openAsAda('bucket=outage&key=k');
+    await edit(page, 'mine');
+    await page.route('**/v1/kv/outage/k*', (route) => route.abort());
+    await page.reload();
+    await page.getByText('This tab still has your draft.').waitFor();
+    await page.unrouteAll();
+    expect(await field(page, 'Value').inputValue()).toBe('mine');
+  });
+
+  it('a second Enter on Edit adds no line to the value, but a later one does', async () => {
+    await raw.put('entered', 'k', 'v');
+    const page = await openAsAda('bucket=entered&key=k');
+    await button(page, 'Edit').focus();
+    await page.clock.install({ time: 0 });
+    await page.clock.pauseAt(600_000);
+    await page.keyboard.press('Enter');
+    await page.keyboard.press('Enter');
+    expect(await field(page, 'Value').inputValue()).toBe('v');
+    await page.clock.runFor(1_000);
+    await page.keyboard.press('Enter');
+    expect(await field(page, 'Value').inputValue()).toContain('\n');
   });
 });

@@ -26,6 +26,9 @@ export interface KeysAddress extends KeyName {
   readonly view: string;
 }
 
+/** The address of a form: that of a key, of a folder's new key, or of a bucket's properties. */
+export type FormAddress = Pick<KeysAddress, 'bucket'> & Partial<KeysAddress>;
+
 export function keysAddressOf(params: URLSearchParams): KeysAddress {
   const text = (name: string): string => params.get(name) ?? '';
   return {

@@ -99,10 +99,9 @@ export function versionOf(draft: Draft, stored: readonly Sibling[], nowMs: numbe
   return { value, contentType, meta, ttlSeconds: ttlOf(draft, nowMs), keepsExpiry };
 }
 
-/** Whether a stored version has the value and the metadata of this one. */
-export const isStoredAs = (version: Version, { value, meta }: Sibling): boolean =>
-  isSame(version.value, value) &&
-  Object.keys({ ...version.meta, ...meta }).every((name) => version.meta[name] === meta[name]);
+/** It is the same for a version and a stored sibling if they have the same value and metadata. */
+export const fingerprintOf = ({ value, meta }: Pick<Version, 'value' | 'meta'>): string =>
+  JSON.stringify([value.toBase64(), meta], Object.keys(meta).toSorted());
 
 const isSame = (a: Uint8Array, b: Uint8Array): boolean =>
   a.length === b.length && a.every((byte, at) => byte === b[at]);

@@ -1,18 +1,28 @@
 import { CircletError, type Sibling } from '@circlet/client/index.ts';
 import { VALUE_BYTES_MAX } from '@circlet/shared/protocol/limits.ts';
 import type { ComponentChildren, VNode } from 'preact';
-import { useLayoutEffect, useRef, useState } from 'preact/hooks';
-import { Confirm } from '../ui/confirm.tsx';
+import { useLayoutEffect, useRef } from 'preact/hooks';
+import { LOCKED_MS } from '../ui/confirm.tsx';
 import { formatBytes, formatFromNow } from '../ui/format.ts';
 import { useNow } from '../ui/from-now.tsx';
 import { useAction } from '../ui/load.ts';
 import { Failure } from '../ui/states.tsx';
 import { COLOURED_MAX, ColouredJson } from './coloured-json.tsx';
-import { type Content, convert, type Draft, secondsLeft, type Version, versionOf } from './draft.ts';
+import {
+  type Content,
+  convert,
+  type Draft,
+  fingerprintOf,
+  secondsLeft,
+  type Version,
+  versionOf,
+} from './draft.ts';
+import { DraftForm, type Question } from './draft-form.tsx';
 import { indentJson, isJsonType } from './formats.ts';
 import { checkJson, JsonFault } from './json-fault.ts';
 import type { KeptDraft } from './kept-drafts.ts';
 import { isConflict } from './store.ts';
+import { useWrite } from './writes.tsx';
 
 interface EditorProps {
   readonly draft: Draft;
@@ -21,8 +31,8 @@ interface EditorProps {
   /** The versions that the draft will replace. */
   readonly stored: readonly Sibling[];
   readonly saveLabel: string;
-  /** `unanswered` are the earlier attempts that may have been applied. */
-  readonly save: (version: Version, unanswered: readonly Version[]) => Promise<void>;
+  readonly question?: Question | undefined;
+  readonly save: (version: Version) => Promise<void>;
   readonly cancel: () => void;
   /** What the write is based on. When it changes, the last failure no longer applies. */
   readonly basis: unknown;
@@ -34,17 +44,19 @@ interface EditorProps {
 
 /** A form for a value, its content type, its TTL and its metadata. */
 export function Editor(props: EditorProps): VNode {
-  const { draft, onChange, kept, stored, saveLabel, save, cancel, basis, conflict, children } = props;
+  const { draft, onChange, kept, stored, saveLabel, question, save, cancel, basis, conflict, children } =
+    props;
   const change = (fields: Partial<Draft>): void => onChange({ ...draft, ...fields });
-  const saving = useAction([basis, kept.value]);
-  const [isDiscarding, setDiscarding] = useState(false);
-  const unanswered = useRef<Version[]>([]).current;
+  const saving = useWrite(kept.address, [basis, kept.value]);
   const submit = async (): Promise<void> => {
     const version = versionOf(draft, stored, Date.now());
+    // It counts as unanswered from the start, because a reload would also lose the response.
+    kept.setUnanswered([...new Set(kept.unanswered).add(fingerprintOf(version))]);
     try {
-      await save(version, unanswered);
+      await save(version);
     } catch (error) {
-      if (error instanceof CircletError && error.outcome === 'unknown') unanswered.push(version);
+      if (!(error instanceof CircletError && error.outcome === 'unknown'))
+        kept.setUnanswered(kept.unanswered);
       throw error;
     }
   };
@@ -56,63 +68,45 @@ export function Editor(props: EditorProps): VNode {
     area.focus();
     area.setSelectionRange(saving.error.at, saving.error.at);
   }, [saving.error]);
-  const onSubmit = (event: Event): void => {
-    event.preventDefault();
-    if (!saving.isBusy) saving.run(submit);
-  };
   return (
-    <>
-      <form ref={form} class="stack editor" onSubmit={onSubmit}>
-        {children}
-        <ContentField content={draft.content} isJson={isJsonType(draft.contentType)} change={change} />
-        <div class="row">
-          <label class="field">
-            Content type
-            <input
-              value={draft.contentType}
-              onInput={({ currentTarget }) => change({ contentType: currentTarget.value })}
-            />
-          </label>
-          <TtlField draft={draft} change={change} />
-        </div>
+    <DraftForm
+      formRef={form}
+      class="stack editor"
+      kept={kept}
+      isBusy={saving.isBusy}
+      saveLabel={saveLabel}
+      question={question}
+      save={() => saving.run(submit)}
+      cancel={cancel}
+      outcome={
+        isConflict(saving.error)
+          ? conflict
+          : saving.error && <Failure title="Could not save the value." error={saving.error} isDated />
+      }
+    >
+      {children}
+      <ContentField content={draft.content} isJson={isJsonType(draft.contentType)} change={change} />
+      <div class="row">
         <label class="field">
-          Metadata
-          <textarea
-            rows={2}
-            placeholder="name: value"
-            spellcheck={false}
-            value={draft.meta}
-            onInput={({ currentTarget }) => change({ meta: currentTarget.value })}
+          Content type
+          <input
+            value={draft.contentType}
+            onInput={({ currentTarget }) => change({ contentType: currentTarget.value })}
           />
         </label>
-        {saving.error &&
-          (isConflict(saving.error) ? (
-            conflict
-          ) : (
-            <Failure title="Could not save the value." error={saving.error} />
-          ))}
-        <div class="row">
-          <button type="submit" class="primary">
-            {saving.isBusy ? 'Saving…' : saveLabel}
-          </button>
-          <button type="button" onClick={() => (kept.value === undefined ? cancel() : setDiscarding(true))}>
-            Cancel
-          </button>
-          {kept.value !== undefined && (
-            <span class="muted">
-              {kept.isStored
-                ? 'Unsaved. This tab keeps the draft.'
-                : 'Unsaved. The browser cannot store this draft, so a reload loses it.'}
-            </span>
-          )}
-        </div>
-      </form>
-      {isDiscarding && (
-        <Confirm action="Discard the draft" confirm={cancel} cancel={() => setDiscarding(false)}>
-          Discard your unsaved changes?
-        </Confirm>
-      )}
-    </>
+        <TtlField draft={draft} change={change} />
+      </div>
+      <label class="field">
+        Metadata
+        <textarea
+          rows={2}
+          placeholder="name: value"
+          spellcheck={false}
+          value={draft.meta}
+          onInput={({ currentTarget }) => change({ meta: currentTarget.value })}
+        />
+      </label>
+    </DraftForm>
   );
 }
 
@@ -154,6 +148,10 @@ interface ContentFieldProps {
 
 function ContentField({ content, isJson, change }: ContentFieldProps): VNode {
   const converting = useAction([content]);
+  const openedMs = useRef(performance.now()).current;
+  const ignoreSecondEnter = (event: KeyboardEvent): void => {
+    if (event.key === 'Enter' && performance.now() - openedMs < LOCKED_MS) event.preventDefault();
+  };
   const upload = async (file: File | undefined): Promise<void> => {
     if (file === undefined) return;
     if (file.size > VALUE_BYTES_MAX)
@@ -191,6 +189,7 @@ function ContentField({ content, isJson, change }: ContentFieldProps): VNode {
               rows={8}
               spellcheck={false}
               value={content.text}
+              onKeyDown={ignoreSecondEnter}
               onInput={({ currentTarget }) => change({ content: { ...content, text: currentTarget.value } })}
             />
           </div>

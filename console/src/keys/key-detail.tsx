@@ -8,6 +8,7 @@ import { Badge, Card, Notice } from '../ui/parts.tsx';
 import { Loaded } from '../ui/states.tsx';
 import { TraceLink } from '../ui/trace-link.tsx';
 import { type KeyName, keyParams, kindOf } from './address.ts';
+import { useKeptDraft } from './kept-drafts.ts';
 import { Live } from './live.tsx';
 import { Name } from './names.tsx';
 import { Replicas } from './replicas.tsx';
@@ -31,6 +32,7 @@ export function KeyDetail({ name, onWritten }: KeyDetailProps): VNode {
     (signal) => readKey(circlet.raw, name, { explain, signal }),
     [circlet, explain, writes],
   );
+  const hasDraft = useKeptDraft(name).value !== undefined;
   const [isAtWork, setAtWork] = useState(false);
   // The page keeps its read while that is right, because the replicas' answers belong to it.
   const latest = useRef({ load, isAtWork });
@@ -107,6 +109,11 @@ export function KeyDetail({ name, onWritten }: KeyDetailProps): VNode {
             />
           )}
         </Loaded>
+        {hasDraft && load.error && !load.data && (
+          <Notice tone="info" title="This tab still has your draft.">
+            It shows as soon as the key can be read.
+          </Notice>
+        )}
       </section>
       {explanation && <Replicas key={explanation.traceId} name={name} explanation={explanation} />}
       {!explain && (

@@ -41,7 +41,7 @@ function Bucket({ address }: { readonly address: KeysAddress }): VNode {
     ) : view === 'connect' ? (
       <Connect space={address} />
     ) : (
-      view === 'properties' && <Properties bucket={bucket} />
+      view === 'properties' && <Properties address={address} />
     );
   // A draft belongs to one key, so another key gets new components.
   return (

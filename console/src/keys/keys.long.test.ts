@@ -316,7 +316,10 @@ describe.skipIf(NO_CHROMIUM)("the console's keys", () => {
     await button(page, 'Reload').click();
     await button(siblings.first(), 'Merge into this one').click();
     await field(page, 'Value').fill('["cake","jam"]');
-    await save(page, 'Replace the siblings');
+    await button(page, 'Replace the siblings').click();
+    await page.getByRole('dialog').getByText('Replace 2 siblings').waitFor();
+    expect(await stored('carts', 'alice')).toHaveLength(2);
+    await save(page, 'Keep only this value');
     expect(await stored('carts', 'alice')).toEqual(['["cake","jam"]']);
   });
 
@@ -522,8 +525,9 @@ describe.skipIf(NO_CHROMIUM)("the console's keys", () => {
     await cluster.stopReplica('storage-2');
     await button(page, 'Save').click();
     const failure = await page.getByRole('alert').filter({ hasText: 'Could not save' }).innerText();
+    expect(failure).toMatch(/^Could not save the value\. At \d\d:\d\d:\d\d: /);
     expect(failure).toMatch(
-      / but 1 [a-z ]+\. (This request changed nothing|The change may)[^.]*\.( Trace \w+)?\s*$/,
+      / but 1 [a-z ]+\. (This request changed nothing|The change may)[^.]*\. Trace \w+\s*$/,
     );
     await expectToFit(page, 'keys-save-failed');
     await button(page, 'Cancel').click();

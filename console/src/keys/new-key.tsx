@@ -1,5 +1,5 @@
 import type { VNode } from 'preact';
-import { Link, navigate } from '../shell/router.tsx';
+import { currentAddress, Link, navigate } from '../shell/router.tsx';
 import { useSession } from '../shell/session.ts';
 import { Card, Notice } from '../ui/parts.tsx';
 import { type KeysAddress, keysHref, kindOf } from './address.ts';
@@ -22,22 +22,24 @@ interface Fields {
 
 export function NewKey({ address, onWritten }: NewKeyProps): VNode {
   const session = useSession();
-  const { bucket } = address;
-  const kept = useKeptDraft<Fields>(keysHref({ bucket, view: 'new' }));
-  const fields = kept.value ?? { key: address.prefix, atomic: address.atomic, draft: EMPTY_DRAFT };
+  const { bucket, prefix } = address;
+  const kept = useKeptDraft<Fields>({ bucket, atomic: address.atomic, prefix, view: 'new' });
+  const fields = kept.value ?? { key: prefix, atomic: address.atomic, draft: EMPTY_DRAFT };
   const change = (changed: Partial<Fields>): void => kept.set({ ...fields, ...changed });
   const { key, atomic } = fields;
   const name = { bucket, atomic, key };
   // A cursor and a search belong to the list of one kind.
   const link = keysHref(atomic === address.atomic ? { ...address, key, view: '' } : name);
-  const leave = (to: string): void => {
+  const cancel = (): void => {
     kept.set(undefined);
-    navigate(to);
+    navigate(keysHref({ ...address, view: '' }));
   };
-  const save = async (version: Version, unanswered: readonly Version[]): Promise<void> => {
-    await putKey(session.circlet.raw, name, undefined, version, unanswered);
+  const save = async (version: Version): Promise<void> => {
+    const start = currentAddress();
+    await putKey(session.circlet.raw, name, undefined, version, kept.unanswered);
     onWritten();
-    leave(link);
+    kept.set(undefined);
+    if (currentAddress() === start) navigate(link);
   };
   const title = `New ${kindOf(name)} key`;
   const refusal = whyNoEditor(session, bucket);
@@ -51,7 +53,7 @@ export function NewKey({ address, onWritten }: NewKeyProps): VNode {
         stored={[]}
         saveLabel="Create"
         save={save}
-        cancel={() => leave(keysHref({ ...address, view: '' }))}
+        cancel={cancel}
         basis={link}
         conflict={
           <Notice tone="bad" title="Nothing was written, because this key already has a value.">

@@ -11,7 +11,7 @@ import {
   type WriteResult,
 } from '@circlet/client/index.ts';
 import type { KeyName, KeysAddress, KeySpace } from './address.ts';
-import { isStoredAs, type Version } from './draft.ts';
+import { fingerprintOf, type Version } from './draft.ts';
 import { DELIMITERS, delimiterOf } from './folders.ts';
 
 /** The requests of the Keys page. Every write of one key names the read that it is based on. */
@@ -142,14 +142,14 @@ export function stateOf({ siblings }: ReadResult): string {
 
 /**
  * Replaces what `read` found, or creates the key if there is no read. Fails with `precondition_failed` if the key has
- * changed, unless it now holds one of the user's earlier attempts, which are `unanswered`.
+ * changed, unless it now holds one of the user's earlier attempts, whose fingerprints are `unanswered`.
  */
 export async function putKey(
   raw: RawClient,
   name: KeyName,
   read: ReadResult | undefined,
   version: Version,
-  unanswered: readonly Version[],
+  unanswered: readonly string[],
 ): Promise<WriteResult> {
   const { bucket, key, atomic } = name;
   const { value, ttlSeconds, keepsExpiry, ...fields } = version;
@@ -161,7 +161,7 @@ export async function putKey(
   } catch (error) {
     if (!isConflict(error) || unanswered.length === 0) throw error;
     const current = await raw.get(bucket, key, { atomic });
-    const isOwn = (sibling: Sibling): boolean => unanswered.some((each) => isStoredAs(each, sibling));
+    const isOwn = (sibling: Sibling): boolean => unanswered.includes(fingerprintOf(sibling));
     if (current.siblings.length === 0 || current.omitted > 0 || !current.siblings.every(isOwn)) throw error;
     // The expiry to keep is no longer that of the first read.
     return await putKey(raw, name, current, { ...version, keepsExpiry: false }, []);
@@ -170,6 +170,19 @@ export async function putKey(
 
 export async function deleteKey(raw: RawClient, name: KeyName, read: ReadResult): Promise<WriteResult> {
   return await raw.delete(name.bucket, name.key, await basedOn(raw, name, read));
+}
+
+/** Changes the expiry of what `read` found. The touch of an ordinary key takes no condition, so this reads it. */
+export async function touchKey(
+  raw: RawClient,
+  { bucket, key, atomic }: KeyName,
+  { etag }: ReadResult,
+  ttlSeconds: number,
+): Promise<WriteResult> {
+  if (!atomic && (await raw.get(bucket, key)).etag !== etag) throw conflict('The key has changed.');
+  const result = await raw.touch(bucket, key, { ttlSeconds, ...(atomic && { atomic, ifMatch: etag }) });
+  if (result === undefined) throw new Error('It has been deleted, or has expired.');
+  return result;
 }
 
 /**
@@ -190,8 +203,11 @@ async function whileAbsent(raw: RawClient, { bucket, key, atomic }: KeyName): Pr
   if (atomic) return { atomic, ifAbsent: true };
   const { siblings, context } = await raw.get(bucket, key);
   if (siblings.length === 0) return { context };
-  throw new CircletError('The key already has a value.', { code: 'precondition_failed', outcome: 'none' });
+  throw conflict('The key already has a value.');
 }
+
+const conflict = (message: string): CircletError =>
+  new CircletError(message, { code: 'precondition_failed', outcome: 'none' });
 
 export const isConflict = (error: unknown): boolean =>
   error instanceof CircletError && error.code === 'precondition_failed';

@@ -4,11 +4,11 @@ import { useLayoutEffect, useState } from 'preact/hooks';
 import { useSession } from '../shell/session.ts';
 import { Confirm } from '../ui/confirm.tsx';
 import { plural } from '../ui/format.ts';
-import { useAction } from '../ui/load.ts';
 import { Notice } from '../ui/parts.tsx';
 import { Empty, Failure } from '../ui/states.tsx';
-import { type KeyName, keysHref, kindOf } from './address.ts';
+import { type KeyName, kindOf } from './address.ts';
 import { checkTtl, type Draft, draftOf, EMPTY_DRAFT, expiryOf, type Version, versionOf } from './draft.ts';
+import type { Question } from './draft-form.tsx';
 import { Editor } from './editor.tsx';
 import { ExpiryForm } from './expiry-form.tsx';
 import { useKeptDraft } from './kept-drafts.ts';
@@ -17,8 +17,9 @@ import { Name } from './names.tsx';
 import { OtherKey } from './other-kind.tsx';
 import { whyNoEditor } from './rights.ts';
 import { Siblings } from './siblings.tsx';
-import { deleteKey, isConflict, putKey, type Read } from './store.ts';
+import { deleteKey, isConflict, putKey, type Read, touchKey } from './store.ts';
 import { Value } from './value.tsx';
+import { useWrite } from './writes.tsx';
 
 interface VersionsProps {
   readonly name: KeyName;
@@ -57,10 +58,10 @@ export function Versions({
 }: VersionsProps): VNode {
   const session = useSession();
   const { raw } = session.circlet;
-  const kept = useKeptDraft<Edit>(keysHref(name));
+  const kept = useKeptDraft<Edit>(name);
   const [begun, setBegun] = useState<Task>();
   const task = kept.value ?? begun;
-  const writing = useAction([read, task]);
+  const writing = useWrite(name, [read, task]);
   const [first] = read.siblings;
   const hasSiblings = read.siblings.length + read.omitted > 1;
   const refusal = whyNoEditor(session, name.bucket);
@@ -84,8 +85,8 @@ export function Versions({
   };
   const edit = (sibling: Sibling | undefined): void =>
     begin({ is: 'edit', etag: read.etag, draft: sibling ? draftOf(sibling, read.atMs) : EMPTY_DRAFT });
-  const save = async (seen: Read, version: Version, unanswered: readonly Version[]): Promise<void> => {
-    const result = await putKey(raw, name, seen, version, unanswered);
+  const save = async (seen: Read, version: Version): Promise<void> => {
+    const result = await putKey(raw, name, seen, version, kept.unanswered);
     end();
     onWritten('The value is saved.', result);
   };
@@ -96,14 +97,10 @@ export function Versions({
   const keep = async (seen: Read, sibling: Sibling): Promise<void> => {
     if (sibling.deleted) return await remove(seen);
     end();
-    await save(seen, versionOf(draftOf(sibling, seen.atMs), [sibling], Date.now()), []);
+    await save(seen, versionOf(draftOf(sibling, seen.atMs), [sibling], Date.now()));
   };
-  const touch = async (ttlSeconds: number): Promise<void> => {
-    const { bucket, key, atomic } = name;
-    const result = await raw.touch(bucket, key, { ttlSeconds: checkTtl(ttlSeconds), atomic });
-    if (result === undefined) throw new Error('It has been deleted, or has expired.');
-    onWritten('The expiry is changed.', result);
-  };
+  const touch = async (ttlSeconds: number): Promise<void> =>
+    onWritten('The expiry is changed.', await touchKey(raw, name, read, checkTtl(ttlSeconds)));
   // A write that keeps the expiry keeps that of the current value, which a draft can be older than.
   const withCurrentExpiry = (draft: Draft): Draft =>
     first && !hasSiblings && draft.expiry !== 'default'
@@ -143,7 +140,8 @@ export function Versions({
           kept={kept}
           stored={read.siblings}
           saveLabel={hasSiblings ? 'Replace the siblings' : 'Save'}
-          save={(version, unanswered) => save(read, version, unanswered)}
+          question={hasSiblings ? questionToReplace(read) : undefined}
+          save={(version) => save(read, version)}
           cancel={cancel}
           basis={read}
           conflict={conflict}
@@ -166,15 +164,18 @@ export function Versions({
         </Confirm>
       )}
       {task?.is === 'expiry' && (
-        <ExpiryForm touch={(seconds) => writing.run(() => touch(seconds))} cancel={cancel} />
+        <ExpiryForm
+          touch={(seconds) => writing.isBusy || writing.run(() => touch(seconds))}
+          cancel={cancel}
+        />
       )}
       {writing.error &&
         (isConflict(writing.error) ? (
           conflict
         ) : (
-          <Failure title="Could not write the key." error={writing.error} />
+          <Failure title="Could not write the key." error={writing.error} isDated />
         ))}
-      {writing.isBusy && <p role="status">Writing…</p>}
+      {writing.isBusy && task?.is !== 'edit' && <p role="status">Writing…</p>}
       {refusal !== undefined && <p class="muted">{refusal}</p>}
       {offersTasks && (
         <div class="row">
@@ -198,6 +199,11 @@ export function Versions({
     </>
   );
 }
+
+const questionToReplace = ({ siblings }: Read): Question => ({
+  action: 'Keep only this value',
+  text: `Replace ${plural(siblings.length, 'sibling')} with the value in the form? This cannot be undone.`,
+});
 
 function Conflict({ atomic, reload }: { readonly atomic: boolean; readonly reload: () => void }): VNode {
   return (

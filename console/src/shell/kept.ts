@@ -1,4 +1,4 @@
-import { useLayoutEffect, useReducer } from 'preact/hooks';
+import { type StateUpdater, useLayoutEffect, useReducer } from 'preact/hooks';
 import { type Session, useSession } from './session.ts';
 
 /** Signing out ends the session, and so drops all that its pages have kept. */
@@ -17,11 +17,11 @@ export function useKept<T>(name: string, create: (session: Session) => T): T {
  * Like `useState`, but the value survives a visit to another page. All components with this name share it, and work
  * that ends after the user has left can still set it.
  */
-export function useKeptState<T>(name: string, initial: T): readonly [T, (value: T) => void] {
+export function useKeptState<T>(name: string, initial: T): readonly [T, (update: StateUpdater<T>) => void] {
   const cell = useKept(name, () => {
     const readers = new Set<() => void>();
-    const set = (value: T): void => {
-      created.value = value;
+    const set = (update: StateUpdater<T>): void => {
+      created.value = typeof update === 'function' ? (update as (last: T) => T)(created.value) : update;
       for (const tell of readers) tell();
     };
     const created = { value: initial, readers, set };

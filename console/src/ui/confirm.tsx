@@ -1,8 +1,8 @@
 import type { ComponentChildren, VNode } from 'preact';
 import { useLayoutEffect, useRef, useState } from 'preact/hooks';
 
-/** Longer than the gap in a double click, whose second half can land on the button. */
-const LOCKED_MS = 700;
+/** Longer than the gap in a double click or a double Enter, whose second half can land on what the first has opened. */
+export const LOCKED_MS = 700;
 
 interface ConfirmProps {
   /** The label of the button, such as `Delete the key`. It also names the dialog. */

@@ -1,5 +1,7 @@
 import { CircletError } from '@circlet/client/index.ts';
 import type { ComponentChildren, VNode } from 'preact';
+import { useMemo } from 'preact/hooks';
+import { formatTime } from './format.ts';
 import type { Load } from './load.ts';
 import { Notice } from './parts.tsx';
 import { TraceLink } from './trace-link.tsx';
@@ -39,14 +41,19 @@ interface FailureProps {
   readonly title: string;
   readonly error: unknown;
   readonly retry?: (() => void) | undefined;
+  /** Says when the request failed, for an error that stays although the cluster may have recovered. */
+  readonly isDated?: boolean;
+  readonly children?: ComponentChildren;
 }
 
 /** An error with its cause and, for a write, its outcome. The title must not claim an outcome of its own. */
-export function Failure({ title, error, retry }: FailureProps): VNode {
+export function Failure({ title, error, retry, isDated, children }: FailureProps): VNode {
+  const time = useMemo(() => formatTime(Date.now()), [error]);
   const known = error instanceof CircletError ? error : undefined;
   const isForbidden = known?.code === 'forbidden';
   return (
     <Notice tone={isForbidden ? 'info' : 'bad'} title={title}>
+      {isDated && known && `At ${time}: `}
       {reasonOf(error)} {outcomeOf(error)}{' '}
       {known?.traceId !== undefined && !isForbidden && (
         <>
@@ -58,6 +65,7 @@ export function Failure({ title, error, retry }: FailureProps): VNode {
           Try again
         </button>
       )}
+      {children}
     </Notice>
   );
 }
