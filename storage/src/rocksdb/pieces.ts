@@ -6,8 +6,8 @@ import { type PiecedTable, pieceKey } from './keys.ts';
 /**
  * An entry's key and value are stored in pieces. The first begins with the lengths of both, and holds the whole key.
  *
- * The library moves every value of 2 KiB or more into a blob file, and has no option against that. Such a file spans the
- * whole ring, and goes only when its last value has gone. Deleted values would stay on the disk, and free no space.
+ * Before 2.18.0, the library moved every value of 2 KiB or more into a blob file, where deleted values freed no space.
+ * It now does so only on request, but the pieces are part of format 2, and a missing one marks a corrupt row.
  */
 export const PIECE_BYTES = 2_040;
 const KEY_LENGTH_AT = 4;
