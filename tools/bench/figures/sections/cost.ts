@@ -10,7 +10,6 @@ const WORKLOADS = {
   put: 'Put',
   get: 'Get',
   cas: 'Compare-and-set of an atomic key',
-  transaction: 'Transaction of three keys',
   'large-put': 'Put of 64 KiB',
 };
 const OPTIONS = { clients: 64, keys: 20_000, operations: 4_000, valueBytes: 256, rounds: 5 };

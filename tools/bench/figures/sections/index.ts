@@ -9,6 +9,7 @@ import { restart } from './restart.ts';
 import { rollout } from './rollout.ts';
 import { scaling } from './scaling.ts';
 import { slow } from './slow.ts';
+import { transactions } from './transactions.ts';
 
 /** In the order of the page. */
 export const SECTIONS: readonly Section[] = [
@@ -19,6 +20,7 @@ export const SECTIONS: readonly Section[] = [
   neighbours,
   scaling,
   cost,
+  transactions,
   client,
   idle,
   disks,
