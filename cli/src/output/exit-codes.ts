@@ -28,5 +28,6 @@ Exit codes:
   6    status: keys are unavailable, a node is down, not ready or has a full disk, or an alarm lasts; wait: the time is up
   7    --if-absent, --if-match, a transaction's condition or the bound of an increment did not hold; nothing was written; lock: --wait is over
   8    lock: the lock was lost; otherwise it exits as its command did
+  129  hung up (SIGHUP)
   130  interrupted (SIGINT)
   143  terminated (SIGTERM)`;

@@ -310,7 +310,7 @@ export const INSTRUMENTS = {
     kind: 'gauge',
     unit: 'By',
     description: 'Free space on the data volume, less what RocksDB keeps for compactions.',
-    worry: 'It is less than hints may still take (`--hint-mib-max`). A full node serves reads only.',
+    worry: 'It is less than hints may still take (`--hint-mib-max`). A full node takes no new values.',
     of: 'storage nodes',
   },
   'circlet.store.missing': {
