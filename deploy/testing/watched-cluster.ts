@@ -13,7 +13,12 @@ import { selfSigned } from '@circlet/shared/testing/certificate.ts';
 import { temporaryFolder } from '@circlet/shared/testing/temporary-folder.ts';
 import { nkeys } from '@nats-io/transport-node';
 import { onTestFinished } from 'vitest';
-import { clusterWarningsOf, verdictOf, warningsOf } from '../../console/src/overview/findings.ts';
+import {
+  clusterWarningsOf,
+  verdictOf,
+  warningsOf,
+  zoneWarningsOf,
+} from '../../console/src/overview/findings.ts';
 import { findProgram } from '../../tools/scripts/ensure-programs.ts';
 import { ALERTS } from '../observability/panels.ts';
 
@@ -128,7 +133,8 @@ tls { cert_file: "${cert('nats')}", key_file: "${key('nats')}", ca_file: "${cert
     );
     const findings = [
       verdictOf(summary, nodes),
-      ...warningsOf(nodes, summary.replicas),
+      ...warningsOf(nodes),
+      ...zoneWarningsOf(nodes, summary.replicas),
       ...clusterWarningsOf(summary, Date.now()),
     ];
     return [

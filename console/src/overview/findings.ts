@@ -5,7 +5,7 @@ import { MISSING_STORE_ADVICE, type WithStore } from '@circlet/shared/api/missin
 import { SLOW_NODE_ADVICE, slownessOf } from '@circlet/shared/api/slow-nodes.ts';
 import { unevenZones, zoneWithHalf } from '@circlet/shared/api/zones.ts';
 import { formatDuration, formatTime, listOf, plural } from '../ui/format.ts';
-import { isNotReady } from '../ui/liveness.tsx';
+import { isNotReady } from '../ui/node-health.ts';
 
 export type Node = WithStore<NodeList['nodes'][number]>;
 

@@ -1,7 +1,8 @@
 import type { VNode } from 'preact';
 import { href, Link, navigate, useRoute } from '../shell/router.tsx';
 import { formatBytes, formatCount, formatDuration, formatFromNow, formatTime } from '../ui/format.ts';
-import { isWell, Liveness } from '../ui/liveness.tsx';
+import { Liveness } from '../ui/liveness.tsx';
+import { isWell } from '../ui/node-health.ts';
 import { Badge, Card, NodeName, Table } from '../ui/parts.tsx';
 import { Empty } from '../ui/states.tsx';
 import type { Node } from './findings.ts';

@@ -1,7 +1,8 @@
 import type { VNode } from 'preact';
 import { useMemo } from 'preact/hooks';
 import { formatCount } from '../ui/format.ts';
-import { isWell, Liveness } from '../ui/liveness.tsx';
+import { Liveness } from '../ui/liveness.tsx';
+import { isWell } from '../ui/node-health.ts';
 import { nodeColor } from '../ui/node-color.ts';
 import { Badge, NodeName, Table } from '../ui/parts.tsx';
 import {

@@ -1,15 +1,6 @@
 import type { VNode } from 'preact';
+import { isNotReady, isWell, type NodeHealth } from './node-health.ts';
 import { Badge } from './parts.tsx';
-
-interface NodeHealth {
-  readonly status: string;
-  readonly ready?: boolean | null | undefined;
-  readonly slow?: object | undefined;
-}
-
-export const isNotReady = ({ status, ready }: NodeHealth): boolean => status !== 'alive' && ready === false;
-
-export const isWell = ({ status, slow }: NodeHealth): boolean => status === 'alive' && slow === undefined;
 
 /** How a node answers, in the same word on every page. */
 export function Liveness({ node }: { readonly node: NodeHealth }): VNode {

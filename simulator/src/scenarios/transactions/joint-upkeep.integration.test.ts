@@ -6,6 +6,7 @@ import { describe, expect, it } from 'vitest';
 import { backedUpContents } from '../../checks/atomic/backed-up.ts';
 import { contentOf } from '../../checks/atomic/stored.ts';
 import { ClusterBackups } from '../../world/cluster-backups.ts';
+import type { World } from '../../world/world.ts';
 import { increment } from '../atomic/atomic-story.ts';
 import { BOTH, JointStory, STEP_MS } from './joint-story.ts';
 import { outcomeOf } from './transaction-story.ts';
@@ -91,29 +92,26 @@ it.each(['lead', 'voter'] as const)(
 );
 
 // @rule 63
-it.each([
-  ['a join', { verb: 'join', names: ['n4'] }],
-  ['a change of N', { verb: 'replicas', replicas: 2 }],
-] as const)(
-  '%s between the stage and the vote ends the joint commit, and no other begins meanwhile',
-  (_, change) => {
-    const tx = new JointStory();
-    const { world } = tx;
-    world.addStorage('n4', 'n4');
-    world.start('n4');
-    world.run(3_000);
-    const { call, toVoter, toOther, sweep } = tx.stage();
-    for (const tap of [toVoter, toOther]) tap.stop();
-    const joint = world.tap({ kind: ['proposeAll', 'voteAll'] }, 'watch');
-    expect(world.operator.change('n1', change)).toBeUndefined();
-    expect(world.until(() => world.coordinator('p').ring?.isMoving === true, 1_000)).toBeDefined();
-    expect(call.result).toBeUndefined();
-    world.tap({ kind: 'epochPrepare' }, 'drop');
-    toVoter.release();
-    expect(outcomeOf(tx.result(call))).toBe('committed');
-    world.run(3_000);
-    tx.committed('q', BOTH);
-    expect(joint.seen).toBe(0);
-    expect(tx.swept(sweep)).toEqual([2, 2]);
-  },
-);
+it.each<[string, (world: World) => string | undefined]>([
+  ['a join', ({ operator }) => operator.change('n1', { verb: 'join', names: ['n4'] })],
+  ['a change of N', ({ operator }) => operator.resize('n1', 2)],
+])('%s between the stage and the vote ends the joint commit, and no other begins meanwhile', (_, change) => {
+  const tx = new JointStory();
+  const { world } = tx;
+  world.addStorage('n4', 'n4');
+  world.start('n4');
+  world.run(3_000);
+  const { call, toVoter, toOther, sweep } = tx.stage();
+  for (const tap of [toVoter, toOther]) tap.stop();
+  const joint = world.tap({ kind: ['proposeAll', 'voteAll'] }, 'watch');
+  expect(change(world)).toBeUndefined();
+  expect(world.until(() => world.coordinator('p').ring?.isMoving === true, 1_000)).toBeDefined();
+  expect(call.result).toBeUndefined();
+  world.tap({ kind: 'epochPrepare' }, 'drop');
+  toVoter.release();
+  expect(outcomeOf(tx.result(call))).toBe('committed');
+  world.run(3_000);
+  tx.committed('q', BOTH);
+  expect(joint.seen).toBe(0);
+  expect(tx.swept(sweep)).toEqual([2, 2]);
+});

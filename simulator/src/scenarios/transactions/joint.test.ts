@@ -3,7 +3,7 @@
 import { Prng } from '@circlet/shared/prng.ts';
 import { isReplicaRequest } from '@circlet/shared/protocol/message.ts';
 import { atomicKey } from '@circlet/shared/atomic/key.ts';
-import { describe, expect, it } from 'vitest';
+import { assert, describe, expect, it } from 'vitest';
 import { contentOf } from '../../checks/atomic/stored.ts';
 import { increment, put } from '../atomic/atomic-story.ts';
 import { submit } from './calls.ts';
@@ -111,13 +111,14 @@ function historyOf(seed: number, commitsJointly: boolean) {
   let last: Commands = BOTH;
   let writer = 0;
   for (let i = 0; i < 80; i++) {
-    const condition = () => pick(undefined, undefined, undefined, undefined, '*', 'absent', etags.at(-1));
+    const conditions = ['*', 'absent', etags.at(-1) ?? '*'];
+    const terms = () => (random.next() < 0.4 ? { condition: pick(...conditions) } : {});
     const command = () =>
-      pick(
-        put(pick<number | string>(i, i, 'text'), { condition: condition(), ttlSeconds: pick(undefined, 2) }),
+      pick<Commands[string]>(
+        put(pick<number | string>(i, i, 'text'), { ...terms(), ...pick({}, { ttlSeconds: 2 }) }),
         increment(pick(1, -3), pick({}, {}, { min: 0 })),
-        { kind: 'delete', condition: condition() },
-        { kind: 'check', condition: condition() ?? '*' },
+        { kind: 'delete', ...terms() },
+        { kind: 'check', condition: pick(...conditions) },
       );
     const isRepeat = random.next() < 0.15;
     if (!isRepeat) {
@@ -129,12 +130,13 @@ function historyOf(seed: number, commitsJointly: boolean) {
     const beganMs = tx.world.nowMs;
     const result = tx.result(tx.send(pick('p', 'q'), last, { idempotencyKey: `${writer}` }));
     const read = tx.result(tx.send('r', Object.fromEntries(names.map((name) => [name, undefined]))));
+    assert(read.kind === 'read', 'the snapshot succeeds');
     history.push({
       outcome: outcomeOf(result),
       ...(result.kind === 'committed' && { ...result, etag: numbered(result.etag) }),
       ...(result.kind === 'failed' && {
         ...result,
-        failure: { ...result.failure, etag: numbered(result.failure.etag) },
+        failure: { ...result.failure, etag: 'etag' in result.failure && numbered(result.failure.etag) },
       }),
       values: read.values.map(
         (value) => value && [contentOf(value.body), numbered(value.etag), value.revision, value.expiresAtMs],
