@@ -1,6 +1,6 @@
 import { once } from 'node:events';
 import http from 'node:http';
-import type { AddressInfo, Server } from 'node:net';
+import { type AddressInfo, connect, createServer, type Server } from 'node:net';
 import { buffer } from 'node:stream/consumers';
 import { pipeline } from 'node:stream/promises';
 
@@ -193,8 +193,15 @@ export async function listen(server: Server): Promise<string> {
   return `http://127.0.0.1:${(server.address() as AddressInfo).port}`;
 }
 
-/** A URL at which nothing listens. */
+/**
+ * A URL at which nothing listens. Its port is one end of an idle connection, because a free port could go to the server of
+ * another test.
+ */
 export async function deadUrl(): Promise<string> {
-  await using server = http.createServer();
-  return await listen(server);
+  const server = createServer((accepted) => accepted.unref());
+  const port = Number(new URL(await listen(server)).port);
+  const socket = connect({ host: '127.0.0.1', port, localAddress: '127.0.0.1' });
+  await Promise.all([once(socket, 'connect'), once(server, 'connection')]);
+  server.close();
+  return `http://127.0.0.1:${socket.unref().localPort}`;
 }

@@ -13,14 +13,14 @@ const TITLES = { circlet: 'Three nodes', six: 'Six nodes', etcd: 'etcd' };
 
 const circletOn = (name: string, storage: number) => async () =>
   circletTarget(name, await BenchCluster.start(OPTIONS.clients, { storage }));
+const etcd = () => startEtcd(must(findProgram('etcd'), 'etcd is installed'));
+const isChosen = (name: string) => name === 'transaction' || name === 'lone-transaction';
 
 /** Three nodes commit jointly, and six nearly always in two phases. */
 export const transactions: Section = {
   name: 'transactions',
 
   async measure() {
-    const etcd = () => startEtcd(must(findProgram('etcd'), 'etcd is installed'));
-    const isChosen = (name: string) => name === 'transaction' || name === 'lone-transaction';
     return (await measureRequests([circletOn('circlet', 3), circletOn('six', 6), etcd], isChosen, OPTIONS))
       .samples;
   },
