@@ -19,6 +19,12 @@ const HARD_TRIALS: Readonly<Record<string, Trial>> = {
   'orders with a short timeout': BURST,
   'orders through two coordinators': { ...BURST, timeoutMs: 5_000, coordinators: 2 },
   'transactions that share no key': { ...BURST, kinds: ['transfer'], coordinators: 2 },
+  'two-phase commits that share no key': {
+    ...BURST,
+    kinds: ['transfer'],
+    coordinators: 2,
+    commitsJointly: false,
+  },
   'orders beside a node that is three times slower': {
     ...BURST,
     seed: 589828939,

@@ -17,6 +17,8 @@ export interface Trial {
   /** The pods that stall. Without any, the calls of `seconds` arrive at once, beside the usual ones. */
   readonly stalled: readonly string[];
   readonly seconds: number;
+  /** False for the two-phase commits of a larger cluster. */
+  readonly commitsJointly?: boolean;
 }
 
 const RECOVERY_MS = 15_000;
@@ -119,10 +121,10 @@ function isServed({ failures, medianMs }: Responses, withinMs: number): boolean 
   return Object.keys(failures).length === 0 && medianMs <= withinMs;
 }
 
-function clusterOf({ seed, coordinators, entriesPerSecond, syncMs, slowness }: Trial): Story {
+function clusterOf({ seed, coordinators, entriesPerSecond, syncMs, slowness, commitsJointly }: Trial): Story {
   const commitMs = (node: string, entries: number): number =>
     entries === 0 ? 0 : (node === 'n1' ? slowness : 1) * (syncMs + (1_000 * entries) / entriesPerSecond);
-  const story = new Story({ seed, storage: 3, coordinators, requestsMax: 2_000, commitMs });
+  const story = new Story({ seed, storage: 3, coordinators, requestsMax: 2_000, commitMs, commitsJointly });
   story.settle();
   return story;
 }
