@@ -1,5 +1,6 @@
-import { LARGE_BYTES_MAX } from '@circlet/coordinator/core/admission/dispatcher.ts';
+import { LARGE_BYTES_MAX, RUNNING_PER_KEY } from '@circlet/coordinator/core/admission/dispatcher.ts';
 import { must } from '@circlet/shared/assert.ts';
+import { equalBytes } from '@circlet/shared/codec/bytes.ts';
 import { ownersIn } from '../checks/topologies.ts';
 import type { ClientCall } from '../world/call.ts';
 import type { RequestOptions } from '../scenarios/story.ts';
@@ -23,7 +24,7 @@ const IMPOSSIBLE_RESULTS = /^(?:internal|history_full)/;
 export class Calls {
   private readonly options: ClientsOptions;
   private readonly tally: Tally;
-  private inFlight = 0;
+  private readonly inFlight = new Set<ClientCall>();
   private planned = 0;
 
   constructor(options: ClientsOptions, tally: Tally) {
@@ -33,7 +34,7 @@ export class Calls {
 
   /** Whether no request is in flight and no retry is scheduled. */
   get isIdle(): boolean {
-    return this.inFlight === 0 && this.planned === 0;
+    return this.inFlight.size === 0 && this.planned === 0;
   }
 
   later(ms: number, act: () => void): void {
@@ -71,14 +72,14 @@ export class Calls {
     const finish = (call: ClientCall) => {
       if (isFinished) return;
       isFinished = true;
-      this.inFlight--;
+      this.inFlight.delete(call);
       this.check(operation, call);
       done(call);
     };
     // Deferred, because a response can arrive before `send` has returned the call.
     const onResponse = (call: ClientCall) => world.time.after(0, () => finish(call));
-    this.inFlight++;
     const call = send(onResponse);
+    this.inFlight.add(call);
     world.time.after(step.quorum.timeoutMs + GRACE_MS, () => {
       if (isFinished) return;
       if (
@@ -99,7 +100,11 @@ export class Calls {
     if (result.startsWith('overloaded')) {
       const excuse = this.excuseForOverload(key, call);
       if (excuse !== undefined) this.tally.countResponse(`429 excused: ${excuse}`);
-      else blame('liveness', `${call.coordinator} reported overload with only ${this.inFlight + 1} requests`);
+      else
+        blame(
+          'liveness',
+          `${call.coordinator} reported overload with only ${this.inFlight.size + 1} requests`,
+        );
     }
     if (IMPOSSIBLE_RESULTS.test(result)) blame('sound', `${key.name}: ${step.verb} ${step.id}: "${result}"`);
     const isRequired = (): boolean => mustSucceed({ ...this.options, key, step, call });
@@ -126,6 +131,15 @@ export class Calls {
     // Even a few clients can fill a window (rule 58): with copies that they do not wait for, or with requests that are lost.
     if (owners.some((owner) => queued.hadQueue(coordinator, owner, work, sentMs)))
       return 'a queue at an owner';
+    // While owners are absent, the writes of a key wait for them, and keep its places (rules 44 and 58).
+    const ahead = [...this.inFlight].filter(
+      (other) =>
+        other.coordinator === coordinator &&
+        other.sentMs <= sentMs &&
+        other.request.kind !== 'get' &&
+        equalBytes(other.request.key, key),
+    );
+    if (work === 'write' && ahead.length >= RUNNING_PER_KEY.write) return 'a key at its limit';
     // A coordinator that was frozen finds all the requests of that time at once, also those whose clients have given up.
     if (faults.hasThawedSince(coordinator, Math.min(sentMs, story.world.nowMs - BACKLOG_MS)))
       return 'the backlog of a frozen coordinator';

@@ -36,6 +36,7 @@ describe('selected seeds', () => {
     ['a numbered id that returns to a busy row after the id that settled it was removed', 751_001_292],
     ['a read of all owners at the moment when one ends its recovery', 751_001_622],
     ['an owner whose busy row is suspect when a reap round ends', 813_307_252],
+    ['a ninth write of a key whose other writes wait for two absent owners', 813_311_080],
   ] as const)('%s violates no invariant (seed %i)', { timeout: 120_000 }, ([, seed]) => {
     expect(runPlan(drawPlan(seed)).violations).toEqual([]);
   });
