@@ -1,8 +1,7 @@
 import { type Command, InvalidArgumentError, Option } from 'commander';
 import { wholeNumber } from '../../support/settings.ts';
 import type { Chunk } from '../importer.ts';
-import type { InputSummary } from '../report/remarks.ts';
-import { BLANK_RUN_MAX } from '../report/remarks.ts';
+import { BLANK_RUN_MAX, type InputSummary } from '../report/remarks.ts';
 
 export type { InputSummary };
 

@@ -1,4 +1,4 @@
-import { coordinatorHeartbeat } from '@circlet/shared/protocol/last-release.ts';
+import { ALL_CAPABILITIES, coordinatorHeartbeat } from '@circlet/shared/protocol/last-release.ts';
 import { expect, it } from 'vitest';
 import { Coordinators } from './coordinators.ts';
 import type { Cycle } from '../effects.ts';
@@ -18,4 +18,16 @@ it('a rerouted storage node notifies each coordinator seen in the last ten secon
       message: { kind: 'rerouted' },
     })),
   );
+});
+
+// @rule 64
+it('a coordinator of 0.7.0 is asked to settle intents only while no later one is alive', () => {
+  const coordinators = new Coordinators();
+  coordinators.onHeartbeat('later', coordinatorHeartbeat(0), 0);
+  coordinators.onHeartbeat('earlier', { ...coordinatorHeartbeat(0), capabilities: ALL_CAPABILITIES }, 1_000);
+  expect([1_000, 1_000, 2_000].map((nowMs) => coordinators.pick(nowMs))).toEqual([
+    'later',
+    'later',
+    'earlier',
+  ]);
 });
