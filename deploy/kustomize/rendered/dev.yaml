@@ -394,7 +394,7 @@ spec:
             name: circlet-defaults-t2bt2chdkh
         - configMapRef:
             name: circlet-fc64ggd62m
-        image: circlet-coordinator:0.7.0
+        image: circlet-coordinator:0.8.0
         lifecycle:
           preStop:
             sleep:
@@ -765,7 +765,7 @@ spec:
             name: circlet-defaults-t2bt2chdkh
         - configMapRef:
             name: circlet-fc64ggd62m
-        image: circlet-storage:0.7.0
+        image: circlet-storage:0.8.0
         lifecycle:
           preStop:
             exec:

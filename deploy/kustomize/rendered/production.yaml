@@ -2043,7 +2043,7 @@ spec:
             name: circlet-defaults-4gdb42bm82
         - configMapRef:
             name: circlet-fc64ggd62m
-        image: registry.example.org/circlet-coordinator:0.7.0
+        image: registry.example.org/circlet-coordinator:0.8.0
         lifecycle:
           preStop:
             sleep:
@@ -2412,7 +2412,7 @@ spec:
             name: circlet-defaults-4gdb42bm82
         - configMapRef:
             name: circlet-fc64ggd62m
-        image: registry.example.org/circlet-storage:0.7.0
+        image: registry.example.org/circlet-storage:0.8.0
         lifecycle:
           preStop:
             exec:

@@ -2074,7 +2074,7 @@ spec:
         env:
         - name: TMPDIR
           value: /scratch
-        image: registry.example.org/circlet-coordinator:0.7.0
+        image: registry.example.org/circlet-coordinator:0.8.0
         name: circlet
         resources:
           limits:
@@ -2176,7 +2176,7 @@ spec:
             name: circlet-defaults-7ht56f7h46
         - configMapRef:
             name: circlet-fc64ggd62m
-        image: registry.example.org/circlet-coordinator:0.7.0
+        image: registry.example.org/circlet-coordinator:0.8.0
         lifecycle:
           preStop:
             sleep:
@@ -2563,7 +2563,7 @@ spec:
             name: circlet-defaults-7ht56f7h46
         - configMapRef:
             name: circlet-fc64ggd62m
-        image: registry.example.org/circlet-storage:0.7.0
+        image: registry.example.org/circlet-storage:0.8.0
         lifecycle:
           preStop:
             exec:
@@ -2668,7 +2668,7 @@ spec:
           secretRef:
             name: circlet-restore-s3
             optional: true
-        image: registry.example.org/circlet-storage:0.7.0
+        image: registry.example.org/circlet-storage:0.8.0
         name: restore
         resources:
           limits:
@@ -2795,7 +2795,7 @@ spec:
               value: /secrets/operator/token
             - name: NODE_EXTRA_CA_CERTS
               value: /secrets/https/ca.crt
-            image: registry.example.org/circlet-coordinator:0.7.0
+            image: registry.example.org/circlet-coordinator:0.8.0
             name: circlet
             resources:
               limits:
