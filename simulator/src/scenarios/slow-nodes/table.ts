@@ -4,6 +4,11 @@ import { KINDS, MixedLoad } from './mixed-load.ts';
 /** The share of the healthy cluster's peak rate at which requests arrive. */
 const LOAD = 0.4;
 const KEYS_PER_NODE = 40;
+/**
+ * Creating the keys saturates the disks. A coordinator takes a node's last 256 replies for its usual speed, so the fault
+ * begins only when that many have followed.
+ */
+const STEADY_MS = 4_000;
 
 /** Compares a cluster that has one slow node with one that is healthy or has lost that node. */
 export class Table {
@@ -30,9 +35,9 @@ export class Table {
     const load = new MixedLoad(story, KEYS_PER_NODE * storage).arrive(rate);
     const process = story.processOf('n1');
     const { cpuMs } = process;
-    story.world.run(2_000);
+    story.world.run(STEADY_MS);
     load.samples = [];
-    fault(story, 'n1', (process.cpuMs - cpuMs) / 2_000);
+    fault(story, 'n1', (process.cpuMs - cpuMs) / STEADY_MS);
     story.world.run(1_000 * Math.ceil((3_600 + 400 * storage) / rate));
     return load.end();
   }
