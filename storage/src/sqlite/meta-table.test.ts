@@ -6,6 +6,7 @@ import { cases } from '@circlet/shared/testing/cases.ts';
 import { temporaryFolder } from '@circlet/shared/testing/temporary-folder.ts';
 import { expect, it } from 'vitest';
 import { bytes, inTransaction } from '../../testing/store-conformance.ts';
+import { META_NAMES } from '../core/store/meta-names.ts';
 import { StoreDamaged } from '../engines/errors.ts';
 import { withChecksum } from './integrity/checksum.ts';
 import { PAGE_BYTES, SqliteStore } from './sqlite-store.ts';
@@ -42,6 +43,11 @@ function recordsIn(path: string): string {
 
 it.each([...NAMES, 'disk', 'format'])('a store that has lost the record %s is damaged', (name) => {
   expect(recordsIn(storeAfter(`DELETE FROM meta WHERE name = '${name}'`))).toBe('damaged');
+});
+
+it.each(META_NAMES)('a store without the list is damaged if the name %s has a wrong letter', (name) => {
+  const misspelled = `DELETE FROM meta WHERE name = '${name}'; INSERT INTO meta VALUES ('_${name.slice(1)}', x'')`;
+  expect(recordsIn(storeAfter(`${AS_RELEASED}; ${misspelled}`))).toBe('damaged');
 });
 
 it('a corrupt record that the node reads only later is found when the store opens', () => {

@@ -1,4 +1,5 @@
 import type { DatabaseSync, StatementSync } from 'node:sqlite';
+import { META_NAMES } from '../core/store/meta-names.ts';
 import { StoreDamaged } from '../engines/errors.ts';
 import { verifyChecksum, withChecksum } from './integrity/checksum.ts';
 
@@ -19,21 +20,8 @@ const ESSENTIAL = [
   'only_to_rejoin',
   LIST,
 ];
-/** The readers of these records cope with a corrupt value, but would take a missing one for never written. */
-const OTHERS = [
-  'format',
-  'cut',
-  'trees',
-  'usage',
-  'row_count',
-  'stamps',
-  'folded',
-  'disk_marks',
-  'majority_loss',
-  'unattended',
-  'room',
-  'called',
-];
+/** The readers of the other records cope with a corrupt value, but would take a missing one for never written. */
+const KNOWN = [...META_NAMES, LIST, 'format', 'cut', 'room'];
 
 /** The table of named, checksummed records. The caller opens the transaction for a write. */
 export class MetaTable {
@@ -78,9 +66,7 @@ export class MetaTable {
     // A crash can leave a new store with only its format.
     const expected = ['format', ...(names.length > 1 ? ['disk'] : []), ...this.listed()];
     // An unknown name may be that of a later release, unless it is nearly a known one.
-    const misspelled = [...ESSENTIAL, ...OTHERS].filter((known) =>
-      names.some((name) => isMisspelling(name, known)),
-    );
+    const misspelled = KNOWN.filter((known) => names.some((name) => isMisspelling(name, known)));
     const missing = [...expected, ...misspelled].find((name) => !names.includes(name));
     if (missing !== undefined) throw new StoreDamaged(`the record "${missing}" is missing`);
     if (!names.every((name) => /^[ -~]+$/.test(name)))
