@@ -42,14 +42,16 @@ test.each([
   });
 });
 
-test('only wait --no-intents waits for intents, and for a release that counts them', async () => {
+test('only wait --no-intents waits for intents, and for each node to report them', async () => {
   const busy = firstNode({ intents: { keys: 2, oldestAgeMs: 5 } });
   const faults = [busy, busy, firstNode({ intents: undefined })];
   proxy.fault = ({ path }) => (path === '/v1/cluster/nodes' ? faults.shift() : undefined);
   expect(await wait()).toMatchObject({ code: 0, stderr: '' });
   expect(await wait('--no-intents')).toMatchObject({
     code: 0,
-    stderr: expect.stringMatching(/^waiting: storage-0 has 2 intents\nwaiting: .*counts no intents\n$/),
+    stderr: expect.stringMatching(
+      /^waiting: storage-0 has 2 intents\nwaiting: storage-0 has not reported its intents\n$/,
+    ),
   });
 });
 

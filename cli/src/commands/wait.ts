@@ -55,7 +55,7 @@ export function addWait(program: Command): void {
         'When the time is up, exits with 6, or with 5 if no coordinator responded.',
     )
     .option('--members <n>', 'also wait until the cluster has exactly this many nodes', parseMembers)
-    .option('--no-intents', 'also wait until all transactions are finished, as before a rollback')
+    .option('--no-intents', 'also wait until all transactions are finished')
     .addOption(
       new Option('--for <duration>', 'give up after this long').argParser(parseEvery).default(600_000, '10m'),
     );
@@ -155,7 +155,7 @@ function shortfallOf(node: NodeInfo): string[] {
 function intentsOn({ name, status, intents }: NodeInfo): string[] {
   if (intents !== undefined)
     return intents.keys === 0 ? [] : [`${name} has ${plural(intents.keys, 'intent')}`];
-  return status === 'alive' ? [`${name} or the coordinator runs a release that counts no intents`] : [];
+  return status === 'alive' ? [`${name} has not reported its intents`] : [];
 }
 
 function parseMembers(text: string): number {

@@ -104,7 +104,8 @@ function adviceOf(error: CircletError): string {
   const { detail, reason, ttlSeconds } = error.problem ?? {};
   if (ttlSeconds !== undefined) return `The key expires in ${formatDuration(ttlSeconds * 1000)}.`;
   // A missing key is a result, so a 404 that is an error comes from a wrong path or a proxy.
-  if (error.status === 404) return 'Check that the URL has no /v1 at its end, and names the right listener.';
+  if (error.status === 404)
+    return 'Check that the URL has no /v1 at its end and names the right listener, and that any proxy admits the route.';
   // The detail names the cause, and neither a list of nodes nor a longer timeout helps with it.
   if (reason !== undefined && /^(?:bus_|too_few_members|no_topology|disk_full)/.test(reason)) return '';
   return OPTION_ADVICE[codeOf(error)] ?? (detail === undefined ? ADVICE[error.code] : '') ?? '';

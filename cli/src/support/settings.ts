@@ -106,7 +106,7 @@ function countOption(flags: string, description: string): Option {
 export function addIdempotencyOption(command: Command): void {
   command.option(
     '--idempotency-key <key>',
-    'identifies this write, so that it can be repeated safely (default: random, but none for a delete without --context)',
+    'identifies this write, so that it can be repeated safely (default: random)',
     parseIdempotencyKey,
   );
 }
