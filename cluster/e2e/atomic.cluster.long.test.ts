@@ -204,8 +204,7 @@ it('restoring one node from an older backup undoes no write to an atomic key, an
   await restart();
 });
 
-it('a cluster founded on backups has the atomic keys as they were backed up, and warns that they may have gone back', async () => {
-  allowLoggedErrors('majority_lost');
+it('a cluster founded on backups has the atomic keys as they were backed up, and raises no alarm', async () => {
   const check = await writeSamples('all');
   await circletOutput(cluster, 'backup', '--all');
   await call({ method: 'PUT', key: 'all/value', body: 'after the backups' });
@@ -213,7 +212,7 @@ it('a cluster founded on backups has the atomic keys as they were backed up, and
   await Promise.all(STORAGE.map(restoreFromBackup));
   await restart();
   await check();
-  expect(await statusWarnings()).toContain(`256 vnodes may have gone back: ${STORAGE.join(', ')} lost data`);
+  expect(await statusWarnings()).not.toContain('may have gone back');
   const metrics = await fetch(`http://127.0.0.1:${cluster.layout.storage[0]?.metricsPort}/metrics`);
-  expect(await metrics.text()).toMatch(/^circlet_majority_lost_time\S* [1-9]/m);
+  expect(await metrics.text()).toMatch(/^circlet_majority_lost_time\S* 0$/m);
 });

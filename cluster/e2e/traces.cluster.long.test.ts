@@ -303,10 +303,10 @@ it('no bucket, key, value, token or context appears in a span, a metric or a log
 });
 
 it('requests are counted by operation, and every label value is declared in the table of instruments', async () => {
-  for (let i = 0; i < 30; i++)
-    await (i % 2 === 0
-      ? clientAt(url).put(`bucket-${i}`, `key-${i}`, '')
-      : clientAt(url).delete(`bucket-${i}`, `key-${i}`));
+  for (let i = 0; i < 15; i++) {
+    await clientAt(url).put(`bucket-${i}`, `key-${i}`, '');
+    await clientAt(url).delete(`bucket-${i}`, `key-${i}`);
+  }
   const text = (await metrics()).join('');
   for (const operation of ['get', 'put', 'delete', 'list'])
     expect(text).toMatch(new RegExp(`_count{circlet_operation="${operation}",circlet_outcome="ok".*} [1-9]`));

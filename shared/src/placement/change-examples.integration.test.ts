@@ -490,7 +490,7 @@ function crowd(count: number, vnodes: number, nameOf = (i: number) => `node-${St
   return topology;
 }
 
-describe('the largest cluster', { timeout: 60_000 }, () => {
+describe('the largest cluster', () => {
   const longName = (i: number) => `${'v'.repeat(60)}${String(i).padStart(3, '0')}`;
 
   it('every topology fits a message while a cluster grows to the maximum size and then halves', () => {
