@@ -2,12 +2,12 @@ import { randomInt } from 'node:crypto';
 
 /**
  * How many cases a randomised test tries. `npm test` tries a fifth of them, and the same ones every time.
- * `npm run test:long` sets CIRCLET_ALL_CASES, and tries all, again the same ones.
+ * `npm run test:long` sets TEST_ALL_CASES, and tries all, again the same ones.
  */
-export const TRIES_ALL: boolean = process.env['CIRCLET_ALL_CASES'] !== undefined;
+export const TRIES_ALL: boolean = process.env['TEST_ALL_CASES'] !== undefined;
 
 /** Only `npm run verify` draws new seeds, so that elsewhere only a change can make a test fail. */
-export const DRAWS_SEEDS: boolean = process.env['CIRCLET_NEW_SEEDS'] !== undefined;
+export const DRAWS_SEEDS: boolean = process.env['TEST_NEW_SEEDS'] !== undefined;
 
 /** Returns this seed, or a random one in `npm run verify`. */
 export function seedOrNew(seed: number): number {

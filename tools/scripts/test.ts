@@ -71,7 +71,7 @@ async function runLong(args: readonly string[]): Promise<void> {
 async function runLongBesideClusters(args: readonly string[]): Promise<void> {
   const half = [...args, '--maxWorkers=50%'];
   // The other tiers try only some cases of the randomised tests, and the same ones every time.
-  const env = { CIRCLET_ALL_CASES: '1' };
+  const env = { TEST_ALL_CASES: '1' };
   await Promise.all([
     vitest(['unit', 'isolated', ...INTEGRATION], [...randomisedTests(), ...half], env),
     hasNats && vitest(['waiting'], args),
