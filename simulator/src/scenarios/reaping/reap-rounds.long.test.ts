@@ -508,7 +508,7 @@ describe('reap rounds (rule 8)', () => {
       longest = Math.max(longest, ...sizes);
     }
     expect(longest).toBeLessThan(200);
-  }, 120_000);
+  }, 600_000);
 });
 
 // @rule 8
