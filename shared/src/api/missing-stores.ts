@@ -23,7 +23,9 @@ export function withMissingStores<N extends Node>(
   return nodes.map((node) => {
     const newest = events.find(({ process, kind }) => process === node.name && KINDS.has(kind));
     if (node.diskFull !== true || newest?.kind !== 'store_missing') return node;
-    const obstacle = node.obstacle === 'disk_full' ? 'store_missing' : node.obstacle;
+    // The failed commit also restarts the node's machine, which is then not ready for a moment.
+    const isCause = node.obstacle === 'disk_full' || node.obstacle === 'not_ready';
+    const obstacle = isCause ? 'store_missing' : node.obstacle;
     return { ...node, diskFull: undefined, storeMissing: true, obstacle };
   });
 }
