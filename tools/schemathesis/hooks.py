@@ -86,6 +86,9 @@ def make_valid(case):
             text = unquote(names[name])
             if not text.isascii() and len(text.encode()) > 127:
                 names[name] = "shorter"
+    # Schemathesis writes a space as "+", which the server takes for one only beside `form=1`.
+    if any(" " in str(value) for value in case.query.values()):
+        case.query["form"] = "1"
     if "start" in case.query and "end" in case.query:
         case.query["start"], case.query["end"] = sorted([case.query["start"], case.query["end"]])
     if case.query.get("atomic") == "1" and len(case.path_parameters["bucket"]) > 127:
