@@ -12,7 +12,7 @@ import { SECTIONS } from './sections/index.ts';
 await new Command('docs:performance')
   .description(
     'Measures the sections that this code still lacks on this machine, and rewrites their tables in docs/performance.md.\n' +
-      'All take about an hour, and need root, etcd, strace, libfuse3 and Go. After an interruption, run it again.',
+      'All take about an hour, and need root, strace, libfuse3 and Go. After an interruption, run it again.',
   )
   .addArgument(
     new Argument('[sections...]', 'measure only these, even if they are current').choices(
@@ -29,7 +29,9 @@ await new Command('docs:performance')
   .parseAsync();
 
 async function measureAndWrite(names: readonly string[]): Promise<void> {
-  useShippedNats();
+  process.env['CIRCLET_NATS_SERVER'] ??= natsServerOf(
+    natsImageIn(readFileSync(join(ROOT, NATS_MANIFEST), 'utf8')),
+  );
   const setup = currentSetup();
   const run = readRun(PUBLISHED);
   const chosen = SECTIONS.filter(({ name }) =>
@@ -52,14 +54,4 @@ async function measureAndWrite(names: readonly string[]): Promise<void> {
   print(
     'Check that the text around the tables, the README and docs/operations/sizing.md still agree with them.',
   );
-}
-
-function useShippedNats(): void {
-  try {
-    process.env['CIRCLET_NATS_SERVER'] ??= natsServerOf(
-      natsImageIn(readFileSync(join(ROOT, NATS_MANIFEST), 'utf8')),
-    );
-  } catch (error) {
-    print(`Using this machine's nats-server, because Go did not build the shipped one: ${String(error)}`);
-  }
 }

@@ -6,7 +6,7 @@ import { findNatsServer, NATS_SERVER_MISSING } from '@circlet/cluster/nats-serve
 import { must } from '@circlet/shared/assert.ts';
 import manifest from '../../../package.json' with { type: 'json' };
 import { ROOT } from '../../docs/repository-files.ts';
-import { findProgram } from '../../scripts/ensure-programs.ts';
+import { etcdProgram } from '../peers/etcd-program.ts';
 
 /** What a section was measured on. */
 export interface Setup {
@@ -24,10 +24,8 @@ export type Run = Record<string, Setup & { readonly figures: Readonly<Record<str
 const MEASURED = ['coordinator/src', 'storage/src', 'shared/src', 'otel/src', 'client/src', ':!*.test.ts'];
 
 export function currentSetup(): Setup {
-  const [nats, etcd] = [findNatsServer(), findProgram('etcd')];
+  const nats = findNatsServer();
   if (nats === undefined) throw new Error(NATS_SERVER_MISSING);
-  if (etcd === undefined)
-    throw new Error('the figures compare with etcd, which is not installed (Debian: etcd-server)');
   const commit = outputOf('git', 'rev-parse', '--short=8', 'HEAD').trim();
   if (!isCodeOf(commit))
     throw new Error('the servers have uncommitted changes, and a run must name its commit');
@@ -37,7 +35,7 @@ export function currentSetup(): Setup {
     memoryGiB: Math.round(totalmem() / 2 ** 30),
     node: process.versions.node,
     nats: versionOf(nats),
-    etcd: versionOf(etcd),
+    etcd: versionOf(etcdProgram()),
   };
   return { version: manifest.version, commit, machine };
 }

@@ -1,5 +1,3 @@
-import { must } from '@circlet/shared/assert.ts';
-import { findProgram } from '../../scripts/ensure-programs.ts';
 import { circletTarget } from '../peers/circlet.ts';
 import { startEtcd } from '../peers/etcd.ts';
 import type { Target } from '../peers/target.ts';
@@ -21,9 +19,5 @@ export function startersOf(
     const envOfRole = { storage: { ...nodes, CIRCLET_ENGINE: engine }, coordinator: {} };
     return circletTarget(name, await BenchCluster.start(connections, { envOfRole, root }));
   };
-  return [
-    circletOn('circlet', 'sqlite'),
-    circletOn('rocksdb', 'rocksdb'),
-    () => startEtcd(must(findProgram('etcd'), 'etcd is installed')),
-  ];
+  return [circletOn('circlet', 'sqlite'), circletOn('rocksdb', 'rocksdb'), startEtcd];
 }

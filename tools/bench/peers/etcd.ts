@@ -9,6 +9,7 @@ import { Client, credentials, Metadata, type ServiceError, status } from '@grpc/
 import { loadSync, type ServiceDefinition } from '@grpc/proto-loader';
 import { Agent, fetch } from 'undici';
 import { fillInBatches, nameOf } from '../runner/filled-store.ts';
+import { etcdProgram } from './etcd-program.ts';
 import { hedged } from './hedged.ts';
 import { Processes } from './processes.ts';
 import {
@@ -74,7 +75,8 @@ type Post = (member: Member, path: string, request: object) => Promise<unknown>;
  * Starts three etcd members with default settings, and connects to each over gRPC. With `isSecure`, clients use TLS
  * and a user's token, and members use mutual TLS.
  */
-export async function startEtcd(program: string, isSecure = false): Promise<Target & AsyncDisposable> {
+export async function startEtcd(isSecure = false): Promise<Target & AsyncDisposable> {
+  const program = etcdProgram();
   await using stack = new AsyncDisposableStack();
   const processes = stack.use(new Processes());
   const ports = await freePorts(6);
@@ -96,7 +98,6 @@ export async function startEtcd(program: string, isSecure = false): Promise<Targ
       'initial-advertise-peer-urls': peerUrl,
       'initial-cluster': members.map((member) => `${member.name}=${member.peerUrl}`).join(','),
       'initial-cluster-state': state,
-      logger: 'zap',
       'log-level': 'error',
       ...(tls && {
         'cert-file': tls.certFile,

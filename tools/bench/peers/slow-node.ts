@@ -33,7 +33,9 @@ const KEYS = 100;
 /** The kill comes last, because it leaves a process that is not warm. */
 const FAULTS: Readonly<Record<string, Fault>> = {
   healthy: () => Promise.resolve(() => undefined),
-  'syncs of 100 ms': delaySyncs,
+  // This is the control for the next fault, because strace stops its process at every system call.
+  traced: ({ pid }) => traceSyncs(pid),
+  'syncs of 100 ms': ({ pid }) => traceSyncs(pid, '-e', 'inject=fsync,fdatasync:delay_enter=100000'),
   'stopped for 80 ms in 100': ({ pid }) => Promise.resolve(throttle(pid)),
   async killed(victim) {
     await victim.kill();
@@ -126,9 +128,9 @@ async function measureBeside(
 }
 
 /** A preloaded library would not reach etcd, which makes its system calls itself. */
-async function delaySyncs({ pid }: Victim): ReturnType<Fault> {
-  const delay = ['-e', 'trace=fsync,fdatasync', '-e', 'inject=fsync,fdatasync:delay_enter=100000'];
-  const strace = spawn('strace', ['-f', '-o', '/dev/null', ...delay, '-p', `${pid}`]);
+async function traceSyncs(pid: number, ...flags: readonly string[]): ReturnType<Fault> {
+  const syncs = ['-e', 'trace=fsync,fdatasync', ...flags];
+  const strace = spawn('strace', ['-f', '-o', '/dev/null', ...syncs, '-p', `${pid}`]);
   const forget = atExit(() => strace.kill());
   const [said] = (await Promise.race([once(strace.stderr, 'data'), once(strace, 'exit')])) as [unknown];
   if (!String(said).includes('attached')) throw new Error(`strace could not attach: ${String(said)}`);

@@ -3,7 +3,8 @@ import { randomInt } from 'node:crypto';
 import { tmpdir } from 'node:os';
 import { setTimeout } from 'node:timers/promises';
 import { type Command, Option } from 'commander';
-import { type StoreOptions, secureEtcdOf, storesOf } from '../peers/stores.ts';
+import { startEtcd } from '../peers/etcd.ts';
+import { type StoreOptions, storesOf } from '../peers/stores.ts';
 import type { AtomicTarget, Target } from '../peers/target.ts';
 import { aboveZero, checkoutsOf, positive } from '../runner/flags.ts';
 import { measureAll } from '../runner/load.ts';
@@ -71,10 +72,9 @@ export async function measureOnVolumes(iops: number, options: VolumeOptions): Pr
     }
     if (target.cluster) await measureCirclet(target.cluster, meter, only);
   }
-  const startSecureEtcd = secureEtcdOf(options);
-  if (startSecureEtcd === undefined || !only.includes('production')) return;
+  if (!options.etcd || !only.includes('production')) return;
   using volumes = new Volumes(iops);
-  await using etcd = await startSecureEtcd();
+  await using etcd = await startEtcd(true);
   const meter = new Meter(etcd, options, volumes);
   await load(meter);
   limitDisks(meter);

@@ -1,8 +1,6 @@
 import { randomBytes, randomInt } from 'node:crypto';
 import { connect } from '@circlet/client/index.ts';
-import { must } from '@circlet/shared/assert.ts';
 import { markdownTable } from '../../../docs/markdown-table.ts';
-import { findProgram } from '../../../scripts/ensure-programs.ts';
 import { circletTarget } from '../../peers/circlet.ts';
 import { startEtcd } from '../../peers/etcd.ts';
 import { measureWithCompaction } from '../../peers/main.ts';
@@ -34,7 +32,7 @@ export const client: Section = {
   async measure() {
     const cluster = await BenchCluster.start(CALLERS);
     await using http = await circletTarget('http', cluster);
-    await using etcd = await startEtcd(must(findProgram('etcd'), 'etcd is installed'));
+    await using etcd = await startEtcd();
     const throughClient = (name: string, autoBatch: boolean): Target => {
       const bucket = connect({ url: cluster.local.urls, autoBatch }).bucket(name, { format: 'bytes' });
       return {

@@ -1,4 +1,5 @@
 import type { Section } from '../section.ts';
+import { calls } from './calls.ts';
 import { client } from './client.ts';
 import { cost } from './cost.ts';
 import { disks } from './disks.ts';
@@ -21,6 +22,7 @@ export const SECTIONS: readonly Section[] = [
   scaling,
   cost,
   transactions,
+  calls,
   client,
   idle,
   disks,

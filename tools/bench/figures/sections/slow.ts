@@ -5,10 +5,12 @@ import { counted, medianOf, rounded, sumOf } from '../cells.ts';
 import type { Section } from '../section.ts';
 
 const ROUNDS = 3;
-const OPTIONS = { etcd: true, rate: 200, seconds: 8, warmUp: 10_000, rest: 12 };
+/** The rate leaves room on slow cores too, where a higher one would measure the shortage of CPU. */
+const OPTIONS = { etcd: true, rate: 90, seconds: 12, warmUp: 10_000, rest: 12 };
 const ROWS = Object.entries({
   healthy: 'is healthy',
-  'syncs of 100 ms': 'takes 100 ms for each sync',
+  traced: 'has `strace` attached',
+  'syncs of 100 ms': 'has that, and syncs of 100 ms',
   'stopped for 80 ms in 100': 'is stopped for 80 ms in every 100',
   killed: 'is killed',
 });

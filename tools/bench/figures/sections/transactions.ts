@@ -1,6 +1,4 @@
-import { must } from '@circlet/shared/assert.ts';
 import { markdownTable } from '../../../docs/markdown-table.ts';
-import { findProgram } from '../../../scripts/ensure-programs.ts';
 import { circletTarget } from '../../peers/circlet.ts';
 import { startEtcd } from '../../peers/etcd.ts';
 import { measureRequests } from '../../peers/main.ts';
@@ -13,7 +11,6 @@ const TITLES = { circlet: 'Three nodes', six: 'Six nodes', etcd: 'etcd' };
 
 const circletOn = (name: string, storage: number) => async () =>
   circletTarget(name, await BenchCluster.start(OPTIONS.clients, { storage }));
-const etcd = () => startEtcd(must(findProgram('etcd'), 'etcd is installed'));
 const isChosen = (name: string) => name === 'transaction' || name === 'lone-transaction';
 
 /** Three nodes commit jointly, and six nearly always in two phases. */
@@ -21,8 +18,9 @@ export const transactions: Section = {
   name: 'transactions',
 
   async measure() {
-    return (await measureRequests([circletOn('circlet', 3), circletOn('six', 6), etcd], isChosen, OPTIONS))
-      .samples;
+    return (
+      await measureRequests([circletOn('circlet', 3), circletOn('six', 6), startEtcd], isChosen, OPTIONS)
+    ).samples;
   },
 
   tables: (samples) => ({
