@@ -162,23 +162,24 @@ export const SCENARIOS: Record<string, (stage: Stage) => Promise<void>> = {
     expect(proxies.flatMap(({ seen }) => seen)).toHaveLength(2);
   },
 
-  async "a proxy's response is never taken for a coordinator's"({ call, proxy, inVain }) {
-    const statuses = [200, 204, 300, 302, 304, 307, 404, 412];
-    proxy.fault = ({ path }) =>
-      respond(
-        Number(/status-(\d+)/.exec(path)?.[1]),
-        { message: 'No backend.' },
-        { location: '/status-200/login' },
+  async "a proxy's response is never taken for a coordinator's"({ call, newProxy }) {
+    // A server of Node accepts one connection in each turn of its event loop, and other tests make those turns
+    // long. With one proxy for all 40 calls, the last would reach its deadline before its first response.
+    const expectRefused = async (status: number) => {
+      const proxy = await newProxy();
+      proxy.fault = () => respond(status, { message: 'No backend.' }, { location: '/login' });
+      const own = { client: proxy.url, urls: [proxy.url] };
+      await Promise.all(
+        (['get', 'has', 'holder', 'set', 'touch'] as const).map((op) =>
+          expectFailure(call(op, { ...ONE, ...own, key: op, ...(op === 'touch' && { ttl: 9 }) }), {
+            code: expect.stringMatching(/unexpected_response|http_/),
+          }),
+        ),
       );
-    const calls = statuses.flatMap((status) =>
-      (['get', 'has', 'holder', 'set', 'touch'] as const).map((op) =>
-        call(op, { ...ONE, ...inVain, key: `status-${status}/${op}`, ...(op === 'touch' && { ttl: 9 }) }),
-      ),
-    );
-    await Promise.all(
-      calls.map((each) => expectFailure(each, { code: expect.stringMatching(/unexpected_response|http_/) })),
-    );
-    expect(proxy.seen.map(({ path }) => path)).not.toContain('/status-200/login');
+      await call('close', own);
+      expect(proxy.seen.map(({ path }) => path)).not.toContain('/login');
+    };
+    await Promise.all([200, 204, 300, 302, 304, 307, 404, 412].map(expectRefused));
   },
 
   async 'an update never takes a read that met silence for a missing value'({ call, proxy, inVain }) {
