@@ -192,7 +192,7 @@ test('a command that reaches no coordinator reports each URL and advice in one l
   const result = await runCli(['get', '--url', a, '--url', b, 'b', 'k']);
   expect(result.code).toBe(5);
   expect(result.stderr).toMatch(
-    /^circlet: cannot read b\/k: no coordinator could be reached \(.*\)\. Start the cluster, or name a coordinator with --url or CIRCLET_URL\.\n$/,
+    /^circlet: cannot read b\/k: no coordinator could be reached \(.*\)\. Start the cluster, or name it with --overlay, --url or CIRCLET_URL\.\n$/,
   );
   expect(result.stderr).toContain(`${a}: connection refused`);
   expect(result.stderr).toContain(`${b}: connection refused`);

@@ -101,3 +101,16 @@ it('gets and batches say when fallbacks have made up their quorum', async () => 
   for (const { node } of preferenceList.slice(0, 2)) await ofFive.stopReplica(node);
   expect(await marks()).toEqual([true, true, true]);
 });
+
+it('a write that reads first, and finds only one owner, names the option that lets it through', async () => {
+  const { raw } = connect({ url: cluster.url, retry: QUICK_RETRY });
+  await raw.put('b', 'k', 'v', { w: 'all' });
+  for (const node of cluster.replicas.slice(1)) await cluster.stopReplica(node);
+  const touch = (query: string) =>
+    fetch(`${cluster.url}/v1/touch/kv/b/k?${query}`, { method: 'POST', headers: { 'circlet-ttl': '60' } });
+  expect(await (await touch('w=1')).json()).toMatchObject({
+    outcome: 'none',
+    detail: expect.stringContaining('With r=1'),
+  });
+  expect((await touch('w=1&r=1')).status).toBe(204);
+});

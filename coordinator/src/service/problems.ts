@@ -124,7 +124,7 @@ function describeFailure(failure: Failure): Problem {
         refusal === undefined
           ? shortfall
           : `A replica refused the write with ${refusal}, but an earlier attempt got no reply.`;
-      const fromFewer = ownersDown && outcome === undefined && got > 0 ? FROM_FEWER : '';
+      const fromFewer = ownersDown && outcome !== 'unknown' && got > 0 ? FROM_FEWER : '';
       return {
         code,
         detail: `${cause} ${fromFewer}${adviceFor(outcome)}`,
