@@ -7,6 +7,7 @@ import { pipeline } from 'node:stream';
 import { must } from '@circlet/shared/assert.ts';
 import { startS3Server } from '@circlet/storage/testing/s3-server.ts';
 import { onTestFinished, vi } from 'vitest';
+import { parse } from 'yaml';
 import { issue, newAuthority, newKey } from '../../../cli/src/kubernetes/authority.ts';
 import { type Changes, circlet, connected, deploy } from './overlay.ts';
 import {
@@ -118,3 +119,9 @@ export async function startDrill(backup: string): Promise<void> {
 
 /** Runs a script once the cluster of the overlay `drill` is healthy. */
 export const inDrill = (script: string) => connected(script, 'drill');
+
+/** The manual's settings for the restore of a whole cluster, cut down to three pods. */
+export function restoring(time: string): string[] {
+  const changes = { [EXAMPLE]: time, ',storage-3,storage-4,storage-5': '' };
+  return parse(commands('RESTORE_BACKUP', changes, 'backup')).literals;
+}

@@ -1,15 +1,17 @@
 import { expect, it } from 'vitest';
 import { expectNoFailureDuring, fill } from '../load.ts';
-import { apply, circlet, connected, deploy, expectHealthy } from '../overlay.ts';
+import { apply, circlet, deploy, expectHealthy } from '../overlay.ts';
 import { keepDown } from '../pods.ts';
-import { commands, kubectl } from '../shell.ts';
+import { commands, kubectl, manual } from '../shell.ts';
 
 /** The log of the storage pods that still exist. Any pod that is scaled away may be the first to leave. */
 const storageLogs = () => kubectl('logs -l app.kubernetes.io/component=storage --tail=-1 --ignore-errors');
 
+/** It cannot begin with `circlet wait`, which does not return while scaled-away pods wait for a smaller N. */
 async function changeReplicas(n: number): Promise<void> {
-  const { digest } = JSON.parse(await circlet(`cluster plan replicas ${n} -o json`));
-  await connected(commands('plan replicas', { 'replicas 5': `replicas ${n}`, DIGEST: digest }));
+  const run = (script: string) => manual('CIRCLET_OVERLAY', { 'circlet wait': script });
+  const { digest } = JSON.parse(await run(`circlet cluster plan replicas ${n} -o json`));
+  await run(commands('plan replicas', { 'replicas 5': `replicas ${n}`, DIGEST: digest }));
 }
 
 const replicasNow = async () => JSON.parse(await circlet('status -o json')).cluster.replicas;

@@ -1,12 +1,11 @@
 import { must } from '@circlet/shared/assert.ts';
 import { expect, it, onTestFinished } from 'vitest';
-import { parse } from 'yaml';
-import { backupVolume, EXAMPLE, namesIn } from '../backups.ts';
+import { backupVolume, namesIn, restoring } from '../backups.ts';
 import { countKeys, expectNoFailureDuring, failuresDuring, fill, nodeOfLoad } from '../load.ts';
 import { circlet, connected, deploy, edit, expectHealthy, startOver } from '../overlay.ts';
 import { expectWaiting, logged, type Pod, pod, pods } from '../pods.ts';
 import { CLUSTER_SH, IS_OWN_CLUSTER } from '../settings.ts';
-import { commands, kubectl, manual, sh } from '../shell.ts';
+import { kubectl, manual, sh } from '../shell.ts';
 
 /** Returns two storage pods whose machines do not run the load. */
 async function victims() {
@@ -81,7 +80,7 @@ it('a restore works while a machine with a storage pod is dead', async ({ skip }
   await cutPower(NODE);
   await sh(`kubectl wait --for=condition=Ready=Unknown --timeout=2m node/${NODE}`);
 
-  edit({ ...changes, literals: parse(commands('RESTORE_BACKUP', { [EXAMPLE]: time }, 'backup')).literals });
+  edit({ ...changes, literals: restoring(time) });
   await manual('out-of-service', { NODE }, 'backup');
   await manual('delete statefulset', { 'delete pvc': 'delete pvc --timeout=2m' }, 'backup');
   await expectHealthy();

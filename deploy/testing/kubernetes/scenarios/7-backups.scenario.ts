@@ -9,6 +9,7 @@ import {
   namesIn,
   newestBackup,
   provideS3,
+  restoring,
   runBackupJob,
   startDrill,
 } from '../backups.ts';
@@ -19,7 +20,6 @@ import { DRILL_NAMESPACE, IS_OWN_CLUSTER, NAMESPACE } from '../settings.ts';
 import { commands, deleteNamespace, kubectl, manual, sh } from '../shell.ts';
 
 const block = (part: string, changes = {}) => commands(part, changes, 'backup');
-const restoring = (time: string): string[] => parse(block('RESTORE_BACKUP', { [EXAMPLE]: time })).literals;
 const stored = () => sh('circlet backup --from s3://backups/shop');
 
 const KEEPS_TWO = { components: ['backup-s3', 'restore'], env: { CIRCLET_BACKUP_KEEP: '2' } };
@@ -124,9 +124,7 @@ it('a backup in S3 undoes a delete, and restores three lost pods onto six', asyn
   await sh(block('delete statefulset'));
   await expect.poll(() => logged('storage-0', 'founding_refused')).not.toEqual([]);
 
-  const { literals } = parse(
-    block('RESTORE_BACKUP', { [EXAMPLE]: time, 'storage-2': 'storage-2,storage-3,storage-4,storage-5' }),
-  );
+  const { literals } = parse(block('RESTORE_BACKUP', { [EXAMPLE]: time }));
   const restored = { ...changes, size: 6, components: ['backup-s3', 'restore'] };
   edit({ ...restored, literals });
   await sh(block('delete statefulset'));
