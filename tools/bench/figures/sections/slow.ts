@@ -5,8 +5,7 @@ import { counted, medianOf, rounded, sumOf } from '../cells.ts';
 import type { Section } from '../section.ts';
 
 const ROUNDS = 3;
-/** The rate leaves room on slow cores too, where a higher one would measure the shortage of CPU. */
-const OPTIONS = { etcd: true, rate: 90, seconds: 12, warmUp: 10_000, rest: 12 };
+const OPTIONS = { etcd: true, rate: 200, seconds: 8, warmUp: 10_000, rest: 12 };
 const ROWS = Object.entries({
   healthy: 'is healthy',
   traced: 'has `strace` attached',
