@@ -198,7 +198,7 @@ boot_control() {
 }
 
 boot_node() {
-  local dir=$STATE/$MACHINE setting cpu
+  local dir=$STATE/$MACHINE setting cpu link
   # All of these mounts are private to the node's mount namespace.
   mount -t tmpfs tmpfs /run
   mount --bind "$dir/lib" /var/lib
@@ -216,6 +216,10 @@ boot_node() {
   done
   mount --make-rshared /
   rm -rf /var/lib/cni # address leases from before a power cut
+  # A dead pod's link lasts while its sockets have unsent data, and would keep the route from the next pod with its address.
+  for link in $(ip -o link show type veth | grep -o 'veth[0-9a-f]\{8\}'); do
+    ip link delete "$link" || ! ip link show "$link"
+  done
 
   supervise containerd --config "$dir/containerd.toml"
   wait_for 60 containerd test -S /run/containerd/containerd.sock

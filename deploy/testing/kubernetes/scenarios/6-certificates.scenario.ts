@@ -46,6 +46,8 @@ async function servedBy(pod: string): Promise<string> {
 it('coordinators and NATS serve renewed certificates without a restart', async () => {
   await deploy();
   await kubectl('rollout status statefulset/nats');
+  // The autoscaler adds the second coordinator some seconds after an installation.
+  await expect.poll(async () => (await pods('coordinator')).filter(({ isReady }) => isReady).length).toBe(2);
   const before = await pods();
   const serialFor = async (pod: string) =>
     new X509Certificate(
