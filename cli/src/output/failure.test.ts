@@ -68,3 +68,9 @@ test.each([
 ])('the problem %i %s gives the exit code %i', (status, code, exit) => {
   expect(explain('write b/k', problemError({ code }, status, {}, true)).exit).toBe(exit);
 });
+
+test('a refused token gets advice on where the command takes it from', () => {
+  expect(messageFor(401, { code: 'unauthorized', detail: 'The token has expired.' })).toContain(
+    'Check the token in --token-file or CIRCLET_TOKEN.',
+  );
+});

@@ -82,7 +82,7 @@ function outcomeOf(error: CircletError, repeatHint: string): string {
 /** Advice about this command's own options, which is added to any detail from the coordinator. */
 const OPTION_ADVICE: Readonly<Record<string, string>> = {
   unreachable: 'Start the cluster, or name it with --overlay, --url or CIRCLET_URL.',
-  unauthorized: 'Give a token with --token-file or CIRCLET_TOKEN.',
+  unauthorized: 'Check the token in --token-file or CIRCLET_TOKEN.',
   unexpected_answer: 'Check that --url names a Circlet coordinator.',
   overloaded: 'With --retry-for 30s this command retries automatically.',
   quorum_unavailable: '"circlet status" shows which nodes are down.',

@@ -12,7 +12,7 @@ import { SECTIONS } from './sections/index.ts';
 await new Command('docs:performance')
   .description(
     'Measures the sections that this code still lacks on this machine, and rewrites their tables in docs/performance.md.\n' +
-      'All take about an hour, and need root, strace, libfuse3 and Go. After an interruption, run it again.',
+      'All take about 90 minutes, and need root, strace, libfuse3 and Go. After an interruption, run it again.',
   )
   .addArgument(
     new Argument('[sections...]', 'measure only these, even if they are current').choices(
