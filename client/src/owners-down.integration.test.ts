@@ -112,5 +112,6 @@ it('a write that reads first, and finds only one owner, names the option that le
     outcome: 'none',
     detail: expect.stringContaining('With r=1'),
   });
+  expect(await (await touch('')).text()).toContain('also needs w=1');
   expect((await touch('w=1&r=1')).status).toBe(204);
 });

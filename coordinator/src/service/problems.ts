@@ -125,9 +125,10 @@ function describeFailure(failure: Failure): Problem {
           ? shortfall
           : `A replica refused the write with ${refusal}, but an earlier attempt got no reply.`;
       const fromFewer = ownersDown && outcome !== 'unknown' && got > 0 ? FROM_FEWER : '';
+      const toFewer = fromFewer && outcome === 'none' ? TO_FEWER : '';
       return {
         code,
-        detail: `${cause} ${fromFewer}${adviceFor(outcome)}`,
+        detail: `${cause} ${fromFewer}${toFewer}${adviceFor(outcome)}`,
         need,
         got,
         from,
@@ -208,6 +209,7 @@ function describeFailure(failure: Failure): Problem {
 
 const FROM_FEWER =
   'The other owners are down, and fallbacks cannot show that a key is missing. With r=1, one replica is enough, but it may be stale. ';
+const TO_FEWER = 'Unless a fallback can take a copy, the write also needs w=1. ';
 
 function outcomeField(outcome: Outcome | undefined): { readonly outcome?: Outcome } {
   return outcome === undefined ? {} : { outcome };
