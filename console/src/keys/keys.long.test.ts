@@ -526,8 +526,9 @@ describe.skipIf(NO_CHROMIUM)("the console's keys", () => {
     await button(page, 'Save').click();
     const failure = await page.getByRole('alert').filter({ hasText: 'Could not save' }).innerText();
     expect(failure).toMatch(/^Could not save the value\. At \d\d:\d\d:\d\d: /);
+    // The save reads the key's expiry first. Once the coordinator knows that the owners are down, it says so.
     expect(failure).toMatch(
-      / but 1 [a-z ]+\. (This request changed nothing|The change may)[^.]*\. Trace \w+\s*$/,
+      / but 1 [a-z ]+\. (The other owners are down[^.]*\. )?(This request changed nothing|The change may)[^.]*\. Trace \w+\s*$/,
     );
     await expectToFit(page, 'keys-save-failed');
     await button(page, 'Cancel').click();
