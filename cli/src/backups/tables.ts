@@ -15,10 +15,15 @@ export const NODE_COLUMNS: readonly Column<Backup>[] = [
 
 export const CLUSTER_COLUMNS: readonly Column<ClusterBackup>[] = [
   { title: 'CLUSTER BACKUP', value: ({ name }) => name },
-  { title: 'NODES', value: ({ nodes }) => String(nodes), align: 'right' },
+  { title: 'NODES', value: nodesOf, align: 'right' },
   { title: 'SIZE', value: ({ bytes }) => formatBytes(bytes), align: 'right' },
   { title: 'STATUS', value: statusOf },
 ];
+
+/** "2/3" means that two of three members have their parts in the backup. */
+function nodesOf({ nodes, missing }: ClusterBackup): string {
+  return missing.length === 0 ? String(nodes) : `${nodes - missing.length}/${nodes}`;
+}
 
 function statusOf({ complete, degraded, torn, missing }: ClusterBackup): string {
   if (complete) return 'complete';

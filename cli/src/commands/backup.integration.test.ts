@@ -43,7 +43,7 @@ describe('backup', () => {
       `NAME  STATUS  ROWS  LAST FINISHED\na     none       -  ${EARLIER}\nb     off        -  -\n\n` +
         'CLUSTER BACKUP      NODES     SIZE  STATUS\n' +
         '2026-12-10T060000Z      2  2.0 KiB  complete\n' +
-        '2026-12-11T060000Z      2  2.0 KiB  lacks b\n',
+        '2026-12-11T060000Z    1/2  2.0 KiB  lacks b\n',
     );
   });
 
@@ -191,7 +191,7 @@ describe('backup', () => {
     );
     const { code, stdout, stderr } = await run('--all');
     expect(code).toEqual(EXIT.failure);
-    expect(stdout.toString()).toContain('degraded: without b');
+    expect(stdout.toString()).toMatch(/ 1\/2 .* degraded: without b/);
     expect(stderr).toMatch(
       /can be restored. It has every write that was acknowledged with w=2.*cannot back up [ab]: .*409/s,
     );
