@@ -166,7 +166,8 @@ const JWT = /^[\w-]+\.[\w-]+\.[\w-]+$/;
 const NO_CREDENTIALS: Problem = {
   code: 'unauthorized',
   reason: 'missing',
-  detail: 'Send "Authorization: Bearer TOKEN" with a token for this cluster.',
+  detail:
+    'The request has no token. Give the client its token option, or send "Authorization: Bearer TOKEN".',
 };
 const NO_ROLE: Problem = {
   code: 'forbidden',
