@@ -68,7 +68,9 @@ function rolloutIn(workloads: readonly Workload[]): Omit<Rollout, 'trouble'> {
     const workload = named(name);
     if (workload === undefined) return `${name} is not applied`;
     const { metadata, spec = {}, status = {} } = workload;
-    if (name === 'storage' && (status.replicas ?? 0) > (spec.replicas ?? Infinity))
+    const { replicas: wanted = 0 } = spec;
+    // Scaling to 0 moves no data.
+    if (name === 'storage' && wanted > 0 && (status.replicas ?? 0) > wanted)
       return 'removed storage pods have yet to hand over their data, for which all members must be up and at least N must remain';
     // A StatefulSet's revisions become equal, and a Deployment's old pods go, only once the new pods are Ready.
     const isDone =

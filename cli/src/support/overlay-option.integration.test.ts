@@ -131,17 +131,20 @@ test('wait names the rollout that it waits for, and a pod that keeps crashing', 
   });
 });
 
-test('wait says what the pods that were scaled away need before they can stop', async () => {
+test.each([
+  [3, 'removed storage pods have yet to hand over their data'],
+  [0, 'storage is rolling out'],
+])('wait for storage that is scaled from 6 to %i says "%s"', async (replicas, reason) => {
   const { cluster, run } = await setUp();
   cluster.objects = [
     ...cluster.objects,
     {
       kind: 'StatefulSet',
       metadata: { name: 'storage', namespace: 'circlet', generation: 2 },
-      spec: { replicas: 3 },
-      status: { observedGeneration: 2, replicas: 6, updatedReplicas: 3 },
+      spec: { replicas },
+      status: { observedGeneration: 2, replicas: 6, updatedReplicas: replicas },
     },
   ];
   const { said } = await run(['wait', '--for', '50ms', '--overlay', cluster.directory]);
-  expect(said).toContain('removed storage pods have yet to hand over their data');
+  expect(said).toContain(reason);
 });
