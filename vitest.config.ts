@@ -2,6 +2,7 @@ import { devNull } from 'node:os';
 import { join } from 'node:path';
 import { defineConfig, type Plugin } from 'vitest/config';
 import { type Mutate, mutatorOf } from './simulator/src/mutants/apply.ts';
+import FailureReporter from './tools/testing/failure-reporter.ts';
 import StrictReporter from './tools/testing/strict-reporter.ts';
 
 const exclude = ['**/node_modules/**', '**/dist/**', '.tools/**'];
@@ -98,7 +99,7 @@ export default defineConfig({
   test: {
     // Vitest would leave one core to itself: that is half of a machine with two.
     maxWorkers: '100%',
-    reporters: ['default', new StrictReporter()],
+    reporters: ['default', new StrictReporter(), new FailureReporter()],
     projects: Object.entries(PROJECTS).map(([name, test]) => ({
       resolve,
       plugins: [mutantPlugin],

@@ -5,16 +5,20 @@ import { atExit } from '@circlet/shared/testing/at-exit.ts';
 
 /**
  * Runs a command beside others, and returns its exit code. Its output is printed in whole lines, each after `label`,
- * so that the commands do not garble each other's.
+ * so that the commands do not garble each other's. `onLine` also gets each line.
  */
 export async function runLabelled(
   label: string,
   [program = '', ...args]: readonly string[],
   env: NodeJS.ProcessEnv = {},
+  onLine?: (line: string) => void,
 ): Promise<number | null> {
   const child = spawn(program, args, { env: { ...process.env, ...env }, stdio: ['ignore', 'pipe', 'pipe'] });
   for (const name of ['stdout', 'stderr'] as const)
-    createInterface(child[name]).on('line', (line) => process[name].write(`${label}${line}\n`));
+    createInterface(child[name]).on('line', (line) => {
+      process[name].write(`${label}${line}\n`);
+      onLine?.(line);
+    });
   const [status] = await once(child, 'close').finally(atExit(() => interrupt(String(child.pid))));
   return status;
 }

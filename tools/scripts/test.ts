@@ -30,8 +30,9 @@ const failed: string[] = [];
 if (tier === 'quick' && filters.length === 0) await vitest(QUICK);
 else await runWithRealParts();
 
+// Runs go side by side, so a run's own report can be thousands of lines above the end of the log.
 if (failed.length > 0) {
-  process.stderr.write(`FAILED: ${failed.join('; ')}\n`);
+  process.stderr.write(`${failed.join('\n')}\n`);
   process.exitCode = 1;
 }
 
@@ -99,7 +100,10 @@ function testFiles(): readonly string[] {
 
 async function vitest(projects: readonly string[], args: readonly string[] = [], env = {}): Promise<void> {
   const command = ['vitest', 'run', ...args, ...projects.map((name) => `--project=${name}`)];
-  const status = await runLabelled('', command, env);
+  const causes: string[] = [];
+  const status = await runLabelled('', command, env, (line) => {
+    if (line.startsWith('FAILED')) causes.push(line);
+  });
   const chosen = args === filters && filters.length > 0 ? filters.join(' ') : projects.join(', ');
-  if (status !== 0) failed.push(`the tests of ${chosen}`);
+  if (status !== 0) failed.push(...causes, `FAILED: the tests of ${chosen}`);
 }
