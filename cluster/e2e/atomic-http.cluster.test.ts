@@ -100,7 +100,7 @@ it('a replayed response says so, and a full key tells when its short receipts en
     (await patch('views/full', INCREMENT, short(id))).headers.get('circlet-replayed');
   expect(await replayed(0)).toBeNull();
   expect(await replayed(0)).toBe('true');
-  await Promise.all(Array.from({ length: 120 }, (_, id) => replayed(id)));
+  for (let id = 1; id < 120; id++) expect((await patch('views/full', INCREMENT, short(id))).status).toBe(200);
   const { status, headers } = await send('PUT', 'views/full', {}, 'x'.repeat(512 * 1024));
   expect(status).toBe(409);
   expect(Number(headers.get('retry-after'))).toSatisfy((seconds: number) => seconds > 1 && seconds <= 65);
