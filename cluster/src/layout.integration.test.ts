@@ -3,8 +3,8 @@ import { createServer } from 'node:net';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterEach, beforeEach, expect, it } from 'vitest';
-import { freePorts, isFree } from './free-ports.ts';
-import { ADMIN_PORT_AFTER, initialMembers, planLayout, writeAdded } from './layout.ts';
+import { ADMIN_PORT_AFTER, freePorts, isFree } from './free-ports.ts';
+import { initialMembers, planLayout, writeAdded } from './layout.ts';
 
 let dataDir: string;
 beforeEach(() => {

@@ -1,7 +1,7 @@
 import { readFileSync, renameSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import type { Role } from '@circlet/shared/host/machine.ts';
-import { freePorts, isFree } from './free-ports.ts';
+import { ADMIN_PORT_AFTER, freePorts, isFree } from './free-ports.ts';
 import type { NatsPorts } from './nats-server.ts';
 
 /**
@@ -67,9 +67,6 @@ export interface Layout {
   readonly added: readonly StoragePlan[];
   readonly coordinators: readonly CoordinatorPlan[];
 }
-
-/** The offset of the admin port from the HTTP port. The CLI's default admin URL assumes it. */
-export const ADMIN_PORT_AFTER = 100;
 
 /** A requested port is in use. */
 export class PortTaken extends Error {
