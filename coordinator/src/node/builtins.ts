@@ -7,4 +7,4 @@ export { isUtf8 } from 'node:buffer';
 export { hash, randomBytes } from 'node:crypto';
 export { createReadStream, existsSync, readFileSync } from 'node:fs';
 export { setTimeout as sleep } from 'node:timers/promises';
-export { crc32, gunzipSync } from 'node:zlib';
+export { gunzipSync } from 'node:zlib';

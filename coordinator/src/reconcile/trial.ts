@@ -1,3 +1,4 @@
+import { equalBytes } from '@circlet/shared/codec/bytes.ts';
 import type { Merge } from './contract.ts';
 import { counterExample } from './counter-example.ts';
 import { errorText } from './error-text.ts';
@@ -67,5 +68,5 @@ export class Trial {
 }
 
 function isSame(one: StoredValue, other: StoredValue): boolean {
-  return Buffer.compare(one.value, other.value) === 0;
+  return equalBytes(one.value, other.value);
 }

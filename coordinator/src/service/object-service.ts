@@ -1,3 +1,4 @@
+import { crc32 } from '@circlet/shared/hash/crc32.ts';
 import { LAST_WRITE_WINS } from '@circlet/shared/api/codes.ts';
 import { must } from '@circlet/shared/assert.ts';
 import type { Context, Marker } from '@circlet/shared/causality/context.ts';
@@ -11,7 +12,6 @@ import { classify } from '../core/kinds/classify.ts';
 import { needsOwnersToBeAbsent } from '../core/request/precondition.ts';
 import { fromOwners, withTimeout } from '../core/request/quorum.ts';
 import type { ClientResponse } from '../core/responses.ts';
-import { crc32 } from '../node/builtins.ts';
 import { problemWithoutClock } from './clock-unknown.ts';
 import { historyFull } from './history-full.ts';
 import type {

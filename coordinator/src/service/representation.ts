@@ -1,3 +1,4 @@
+import { crc32 } from '@circlet/shared/hash/crc32.ts';
 import { contextOfSome } from '@circlet/shared/causality/context.ts';
 import { isExpired, secondsLeft, siblingsAsOf } from '@circlet/shared/causality/expiry.ts';
 import { expiryOf } from '@circlet/shared/causality/ttl.ts';
@@ -9,7 +10,6 @@ import type { Unmerged } from './buckets/reconcile.ts';
 import { decodeBody, NO_META } from '../core/request/body.ts';
 import type { ReadResult } from '../core/client.ts';
 import { etagOf } from '../core/request/etag.ts';
-import { crc32 } from '../node/builtins.ts';
 import type { ContextTokens } from './context-token.ts';
 import type { Part } from './part.ts';
 

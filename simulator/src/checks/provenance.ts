@@ -1,4 +1,4 @@
-import { crc32 } from 'node:zlib';
+import { crc32 } from '@circlet/shared/hash/crc32.ts';
 import type { KeyState } from '@circlet/shared/causality/key-state.ts';
 import { type KeyLedger, mayExpire, type WriteRecord } from './key-ledger.ts';
 import type { WatchOptions } from './watch-options.ts';

@@ -1,4 +1,4 @@
-import { crc32 } from 'node:zlib';
+import { crc32 } from '@circlet/shared/hash/crc32.ts';
 import { decodeBody, encodeBody } from '@circlet/coordinator/core/request/body.ts';
 import type { Condition, Failure, NewWrite, Quorum, ReadResult } from '@circlet/coordinator/core/client.ts';
 import type { CoordinatorResponse, ClientResponse } from '@circlet/coordinator/core/responses.ts';

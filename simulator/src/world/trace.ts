@@ -1,4 +1,4 @@
-import { crc32 } from 'node:zlib';
+import { crc32 } from '@circlet/shared/hash/crc32.ts';
 
 /**
  * A running hash of every event (two FNV-1a-style words). Two runs of the same seed must end with the same

@@ -1,4 +1,4 @@
-import { crc32 } from 'node:zlib';
+import { crc32 } from '@circlet/shared/hash/crc32.ts';
 import { describeGaps } from '@circlet/shared/api/backup-gaps.ts';
 import { DecodeError } from '@circlet/shared/codec/bytes.ts';
 import { hexOfGeneration } from '../core/backup/backups.ts';

@@ -1,4 +1,4 @@
-import { crc32 } from 'node:zlib';
+import { crc32 } from '@circlet/shared/hash/crc32.ts';
 import type { SliceSize } from '../core/background/job.ts';
 import { type Piece, piecesOf } from '../core/backup/pieces.ts';
 import type { Snapshot } from '../core/backup/snapshot.ts';

@@ -1,3 +1,4 @@
+import { equalBytes } from '@circlet/shared/codec/bytes.ts';
 import type { Locator } from '../core/store/store.ts';
 import type { Borrowed, Database } from './database.ts';
 import { boundKey, type PiecedTable, pieceKey } from './keys.ts';
@@ -30,7 +31,7 @@ export function findFirstPiece(
     const first = database.get(storedKey);
     if (first === undefined) return { place: { kind: 'alone', storedKey }, first };
     if (!isSharedMark(first.end))
-      return keyOf(first.bytes).equals(at.key)
+      return equalBytes(keyOf(first.bytes), at.key)
         ? { place: { kind: 'alone', storedKey }, first }
         : { place: { kind: 'taken', storedKey: pieceKey(table, at) }, first: undefined };
   }

@@ -1,5 +1,5 @@
 import { readFileSync, writeFileSync } from 'node:fs';
-import { crc32 } from 'node:zlib';
+import { crc32 } from '@circlet/shared/hash/crc32.ts';
 import { Reader, Writer } from '@circlet/shared/codec/bytes.ts';
 import { savedStops, ScanStops } from '../core/store/scan-stops.ts';
 import { isOutOfSpace } from '../engines/durable/disk-space.ts';

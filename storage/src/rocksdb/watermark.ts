@@ -1,6 +1,6 @@
 import { closeSync, constants, fdatasyncSync, openSync, writeSync } from 'node:fs';
 import { join } from 'node:path';
-import { crc32 } from 'node:zlib';
+import { crc32 } from '@circlet/shared/hash/crc32.ts';
 import { readSynced } from '../engines/durable/read-synced.ts';
 import { StoreUnusable } from '../engines/errors.ts';
 

@@ -1,5 +1,5 @@
-import { crc32 } from 'node:zlib';
-import { equalBytes } from '@circlet/shared/codec/bytes.ts';
+import { crc32 } from '@circlet/shared/hash/crc32.ts';
+import { compareBytes, equalBytes } from '@circlet/shared/codec/bytes.ts';
 import { FULL_KEY_BYTES_MAX } from '@circlet/shared/protocol/limits.ts';
 
 /**
@@ -82,7 +82,7 @@ function checksum(prefix: number, bytes: Uint8Array): number {
 
 export function withEntry(entries: readonly ChainEntry[], entry: ChainEntry): readonly ChainEntry[] {
   const others = withoutKey(entries, entry.key);
-  return others.length === 0 ? [entry] : [...others, entry].toSorted((a, b) => Buffer.compare(a.key, b.key));
+  return others.length === 0 ? [entry] : [...others, entry].toSorted((a, b) => compareBytes(a.key, b.key));
 }
 
 export function withoutKey(entries: readonly ChainEntry[], key: Uint8Array): readonly ChainEntry[] {

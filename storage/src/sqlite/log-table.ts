@@ -1,5 +1,5 @@
 import type { DatabaseSync, StatementSync } from 'node:sqlite';
-import { crc32 } from 'node:zlib';
+import { crc32 } from '@circlet/shared/hash/crc32.ts';
 import { LOG_BLOCK_BYTES } from '../core/store/store.ts';
 import { verifyChecksum } from './integrity/checksum.ts';
 

@@ -1,6 +1,6 @@
 import { randomBytes } from 'node:crypto';
 import { join } from 'node:path';
-import { crc32 } from 'node:zlib';
+import { crc32 } from '@circlet/shared/hash/crc32.ts';
 import { assert, must } from '@circlet/shared/assert.ts';
 import { makeActor } from '@circlet/shared/causality/dot.ts';
 import { historyOf } from '@circlet/shared/causality/history.ts';

@@ -1,3 +1,4 @@
+import { equalBytes } from '@circlet/shared/codec/bytes.ts';
 import { ATOMIC_PREFIX } from '@circlet/shared/api/codes.ts';
 import { must } from '@circlet/shared/assert.ts';
 import type { BatchResult, Sibling } from '@circlet/shared/api/objects.ts';
@@ -155,7 +156,7 @@ class Page {
       const from = this.next;
       await this.fetchKeys(from, limit - this.items.length);
       if (this.isCutShort && this.items.length === 0) throw new Refused(NO_ROOM_FOR_VALUES);
-      if (this.next !== undefined && Buffer.compare(this.next, from) === 0) {
+      if (this.next !== undefined && equalBytes(this.next, from)) {
         if (isFirst) throw new Refused(TOO_SLOW);
         return;
       }

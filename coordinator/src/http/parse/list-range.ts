@@ -1,3 +1,4 @@
+import { compareBytes } from '@circlet/shared/codec/bytes.ts';
 import { KEY_BYTES_MAX } from '@circlet/shared/protocol/limits.ts';
 import type { ListRange } from '@circlet/shared/protocol/coordinator-node/list-order.ts';
 import { prefixEnd } from '@circlet/shared/protocol/coordinator-node/listing.ts';
@@ -23,8 +24,8 @@ export function listRange(bucket: Uint8Array, params: ListParams): ListRange {
     throw invalidParameter('start', 'start must not come after end. It is the lower bound, also in reverse.');
   if (cursor !== undefined) (reverse ? upper : lower).push(fullKey(bucket, cursorBytes(cursor, reverse)));
   return {
-    from: lower.reduce((a, b) => (Buffer.compare(a, b) > 0 ? a : b)),
-    end: upper.reduce((a, b) => (Buffer.compare(a, b) < 0 ? a : b)),
+    from: lower.reduce((a, b) => (compareBytes(a, b) > 0 ? a : b)),
+    end: upper.reduce((a, b) => (compareBytes(a, b) < 0 ? a : b)),
     reverse,
     delimiter: keyBytes('delimiter', params.delimiter),
     prefixBytes: prefix.length,

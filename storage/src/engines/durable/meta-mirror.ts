@@ -1,5 +1,5 @@
 import { closeSync, constants, fdatasyncSync, openSync, writeSync } from 'node:fs';
-import { crc32 } from 'node:zlib';
+import { crc32 } from '@circlet/shared/hash/crc32.ts';
 import { exists } from '../../exists.ts';
 import { readSynced } from './read-synced.ts';
 

@@ -1,4 +1,4 @@
-import { crc32 } from 'node:zlib';
+import { crc32 } from '@circlet/shared/hash/crc32.ts';
 
 /** Prefixes a meta record with a checksum, since SQLite has none of its own. */
 export function withChecksum(value: Uint8Array): Uint8Array {

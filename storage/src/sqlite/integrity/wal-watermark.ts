@@ -10,7 +10,7 @@ import {
   writeSync,
 } from 'node:fs';
 import type { DatabaseSync, StatementSync } from 'node:sqlite';
-import { crc32 } from 'node:zlib';
+import { crc32 } from '@circlet/shared/hash/crc32.ts';
 import { exists } from '../../exists.ts';
 import type { CheckpointSchedule } from '../checkpoint-schedule.ts';
 import { type CommittedWal, readCommittedWal, FRAME_HEADER, WAL_HEADER } from './wal.ts';
