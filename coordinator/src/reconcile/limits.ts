@@ -6,9 +6,11 @@ export interface Limits {
    */
   readonly mergeMs: number;
   /**
-   * The limit for starting, loading and checking a module. That takes 0.3 s on an idle core, but pods start
-   * on busy ones.
+   * The CPU time for starting, loading and checking a module, which typically takes 0.3 s. A refusal lasts until the
+   * coordinator restarts, so time that a busy machine withholds must not count.
    */
+  readonly loadCpuMs: number;
+  /** The elapsed time for the same, which ends a module that waits for something. */
   readonly loadMs: number;
   /**
    * The backoff before a dead process is restarted. It doubles, so a module that always fails costs little.
@@ -17,7 +19,13 @@ export interface Limits {
   readonly pauseMsMax: number;
 }
 
-export const LIMITS: Limits = { mergeMs: 250, loadMs: 10_000, pauseMsMin: 100, pauseMsMax: 30_000 };
+export const LIMITS: Limits = {
+  mergeMs: 250,
+  loadCpuMs: 10_000,
+  loadMs: 60_000,
+  pauseMsMin: 100,
+  pauseMsMax: 30_000,
+};
 
 /**
  * The heap of a module's process. Memory outside the heap (typed arrays) is bounded only by the time limit.

@@ -10,7 +10,7 @@ import { mergeStored } from './stored.ts';
 /** The entry point of a module's process: loads the module, checks it, and then serves merge requests. */
 
 const SAMPLES_MAX = 64;
-const [, , url = '', parentPid = ''] = process.argv;
+const [, , url = '', parentPid = '', loadCpuMs = ''] = process.argv;
 let merge: Merge | undefined;
 /**
  * Hidden from the module: many libraries send "ready" to their parent process, which would be mistaken for a
@@ -19,15 +19,25 @@ let merge: Merge | undefined;
 const send = process.send?.bind(process);
 delete process.send;
 
-// An endless merge blocks the event loop, so a worker thread kills this process once its parent is gone.
-const WATCH = `setInterval(() => process.ppid === ${Number(parentPid)} || process.kill(process.pid, 'SIGKILL'), 1000)`;
-new Worker(WATCH, { eval: true }).unref();
+// An endless loop blocks the event loop, so a worker thread ends this process: when its parent is gone, and when loading has
+// used up its CPU time.
+const WATCH = `
+  setInterval(() => process.ppid === ${Number(parentPid)} || process.kill(process.pid, 'SIGKILL'), 1000);
+  const loading = setInterval(() => {
+    const { user, system } = process.cpuUsage();
+    if ((user + system) / 1000 > ${Number(loadCpuMs)}) process.kill(process.pid, 'SIGALRM');
+  }, 100);
+  process.getBuiltinModule('node:worker_threads').parentPort.once('message', () => clearInterval(loading));`;
+const watchdog = new Worker(WATCH, { eval: true });
+watchdog.unref();
 
 // An async merge has already failed by returning a promise, so a later rejection is irrelevant.
 process.on('unhandledRejection', () => undefined);
 
 process.on('message', (request: ModuleRequest) => sendToParent(handleMerge(request)));
 sendToParent(await load());
+// oxlint-disable-next-line unicorn/require-post-message-target-origin -- it is a worker, not a window
+watchdog.postMessage('loaded');
 
 async function load(): Promise<Accepted | FailedCheck> {
   try {

@@ -26,7 +26,7 @@ export class ModuleProcess {
 
   constructor(file: string, limits: Limits) {
     this.limits = limits;
-    this.child = fork(MAIN, [pathToFileURL(file).href, String(process.pid)], {
+    this.child = fork(MAIN, [pathToFileURL(file).href, String(process.pid), String(limits.loadCpuMs)], {
       serialization: 'advanced',
       // Bun has no limit on the heap, and would read `.env` of the working directory.
       execArgv: ['bun' in process.versions ? '--no-env-file' : `--max-old-space-size=${HEAP_MIB_MAX}`],
@@ -43,7 +43,7 @@ export class ModuleProcess {
         resolve(reason);
       };
       this.child.on('error', (error) => end(`its process cannot be started: ${error.message}`));
-      this.child.on('exit', (code, signal) => end(reasonOf(code, signal)));
+      this.child.on('exit', (code, signal) => end(reasonOf(code, signal, limits)));
     });
     this.child.on('message', (message) => this.listener?.(message));
     // The child must not keep the parent alive. While a response is awaited, the timeout's timer does that.
@@ -63,12 +63,10 @@ export class ModuleProcess {
   async load(): Promise<Accepted | FailedCheck> {
     const verdict = await this.next<Accepted | FailedCheck>(this.limits.loadMs);
     if (verdict === 'died') return { refused: `${await this.ended}.` };
-    if (verdict === 'timed_out') {
-      const seconds = this.limits.loadMs / 1000;
+    if (verdict === 'timed_out')
       return {
-        refused: `loading it and merging its samples about 2,000 times takes more than ${seconds} s: an endless loop, or large samples.`,
+        refused: `it has not loaded after ${this.limits.loadMs / 1000} s: it waits for something, or the machine is overloaded.`,
       };
-    }
     if ('refused' in verdict) await this.end();
     else this.state = 'ready';
     return verdict;
@@ -103,7 +101,9 @@ export class ModuleProcess {
   }
 }
 
-function reasonOf(code: number | null, signal: string | null): string {
+function reasonOf(code: number | null, signal: string | null, { loadCpuMs }: Limits): string {
+  if (signal === 'SIGALRM')
+    return `loading it and merging its samples about 2,000 times takes more than ${loadCpuMs / 1000} s of CPU time: an endless loop, or large samples`;
   if (signal === 'SIGABRT') return `it takes more than ${HEAP_MIB_MAX} MiB of memory`;
   return `its process exited unexpectedly (${signal ?? `code ${code}`})`;
 }

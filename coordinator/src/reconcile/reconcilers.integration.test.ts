@@ -138,11 +138,21 @@ it('merges beyond the queue limit return busy at once', async () => {
   expect(results.filter((result) => result === 'tea')).toHaveLength(WAITING_MAX);
 });
 
-it('a module that never finishes loading is refused', async () => {
-  const reconcilers = await load({ 'loop.mjs': 'for (;;);' }, { loadMs: 500 });
-  expect(reconcilers.refused).toEqual([
-    { name: 'loop', why: expect.stringMatching(/more than 0.5 s: an endless loop/) },
-  ]);
+it.each([
+  ['for (;;);', { loadCpuMs: 500 }, /more than 0.5 s of CPU time: an endless loop/],
+  ['await new Promise(() => {});', { loadMs: 500 }, /not loaded after 0.5 s: it waits for something/],
+])('a module that never finishes loading is refused: %s', async (source, limits, why) => {
+  const reconcilers = await load({ 'stuck.mjs': source }, limits);
+  expect(reconcilers.refused).toEqual([{ name: 'stuck', why: expect.stringMatching(why) }]);
+});
+
+it('the CPU time for loading counts neither time without a core nor later merges', async () => {
+  const withoutCore = 'Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, 3_500);';
+  const useUpLimit = 'while (process.cpuUsage().user + process.cpuUsage().system < 3_500_000);';
+  const limits = { loadCpuMs: 3_000, mergeMs: 120_000 };
+  const reconcilers = await load({ 'slow.mjs': withoutCore + longest(useUpLimit) }, limits);
+  expect(reconcilers.refused).toEqual([]);
+  expect(await merged(reconcilers, 'slow', 'trouble', 'tea')).toBe('trouble');
 });
 
 it.each([
