@@ -46,7 +46,11 @@ const ISOLATED = [
 ];
 const SHARED = { isolate: false, restoreMocks: true, unstubEnvs: true, unstubGlobals: true };
 
-const SETUP = ['cluster/testing/fail-on-logged-errors.ts', 'tools/testing/fixed-seed.ts'];
+const SETUP = [
+  'cluster/testing/fail-on-logged-errors.ts',
+  'cluster/testing/explain-crashes.ts',
+  'tools/testing/fixed-seed.ts',
+];
 /** A loaded machine can stall for longer than the defaults allow. */
 const PATIENT = { testTimeout: 180_000, hookTimeout: 60_000, expect: { poll: { timeout: 10_000 } } };
 /** These tests only compute, so their time depends on the machine's load alone. */

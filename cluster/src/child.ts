@@ -1,6 +1,6 @@
 import { type ChildProcess, spawn } from 'node:child_process';
 import { closeSync, openSync } from 'node:fs';
-import { announce } from './log-channel.ts';
+import { announce, type Crash, crashChannel } from './log-channel.ts';
 
 /** How to run a pod or a NATS server as an operating system process. */
 export interface ChildSpec {
@@ -31,6 +31,11 @@ export class Child {
       detached: true,
     });
     closeSync(log);
+    this.process.once('exit', (code, signal) => {
+      if (code === 0 || signal === 'SIGTERM' || signal === 'SIGKILL') return;
+      const crash: Crash = { pod: spec.name, cause: signal ?? `code ${code}`, logFile: spec.logFile };
+      crashChannel.publish(crash);
+    });
     this.exited = new Promise((resolve) => {
       const onGone = () => {
         if (this.hasExited) return;

@@ -16,3 +16,14 @@ export const logChannel = channel('circlet:cluster-logs');
 export function announce(notice: LogNotice): void {
   logChannel.publish(notice);
 }
+
+/** A process that has failed. One that was stopped or killed has not. */
+export interface Crash {
+  readonly pod: string;
+  /** Such as `code 1` or `SIGSEGV`. */
+  readonly cause: string;
+  readonly logFile: string;
+}
+
+/** Lets a failed test name the crashes before it (testing/explain-crashes.ts). */
+export const crashChannel = channel('circlet:cluster-crashes');

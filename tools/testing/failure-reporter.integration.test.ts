@@ -4,10 +4,17 @@ import { delimiter, join } from 'node:path';
 import { temporaryFolder } from '@circlet/shared/testing/temporary-folder.ts';
 import { expect, it } from 'vitest';
 
+const pathOf = (file: string) => JSON.stringify(join(import.meta.dirname, file));
+
 const FILES = {
   'vitest.config.mjs': `export default { test: {
-    name: 'unit', globals: true, reporters: ['default', ${JSON.stringify(join(import.meta.dirname, 'failure-reporter.ts'))}],
+    name: 'unit', globals: true, reporters: ['default', ${pathOf('failure-reporter.ts')}],
+    setupFiles: [${pathOf('../../cluster/testing/explain-crashes.ts')}],
   } };`,
+  'crash.test.js': `import { Child } from ${pathOf('../../cluster/src/child.ts')};
+    const spec = { name: 'storage-0', command: 'sh', args: ['-c', 'echo last words; exit 3'], env: {}, logFile: 'log' };
+    it('passes', () => new Child(spec, () => {}).exited);
+    it('fails', () => { throw new Error('refused'); });`,
   'import.test.js': "throw new Error('no module');",
   'run.test.js': `it('passes', () => void Promise.reject(new Error('no handler')));
     it('fails', () => { throw new Error('two\\nlines'); });
@@ -21,7 +28,9 @@ it('the output of failed tests ends with the place and the error of each failure
   const script = join(import.meta.dirname, '../scripts/test.ts');
   const { status, stderr } = spawnSync(process.execPath, [script], { cwd, env: { PATH }, encoding: 'utf8' });
   expect(status).toBe(1);
-  expect(stderr.trimEnd().split('\n').slice(-5).toSorted()).toEqual([
+  expect(stderr.trimEnd().split('\n').slice(-7).toSorted()).toEqual([
+    'FAILED: crash.test.js > fails: storage-0 ended with code 3: last words',
+    'FAILED: crash.test.js:4 > fails: refused',
     'FAILED: import.test.js:1: no module',
     'FAILED: outside any test: no handler',
     'FAILED: run.test.js:2 > fails: two lines',
