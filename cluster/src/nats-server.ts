@@ -49,11 +49,13 @@ export function natsConfig(
   { isAlone = false, hasSides = false, natsAuthorization: authorization = '' } = {},
 ): string {
   const others = isAlone ? [] : all.filter((other) => other !== own);
-  const routes = others.map((other) => `    nats://127.0.0.1:${other.route}`);
+  const routes = others.map((other) => `    nats://route:open@127.0.0.1:${other.route}`);
+  // A server still makes a reconnection that it had scheduled before the reload, so its peer must refuse it.
+  const gate = `authorization { user: route, password: ${isAlone ? 'closed' : 'open'} }`;
   const cluster =
     all.length === 1
       ? ''
-      : `cluster {\n  name: circlet\n  listen: "127.0.0.1:${own.route}"\n  no_advertise: ${hasSides}\n  routes: [\n${routes.join('\n')}\n  ]\n}\n`;
+      : `cluster {\n  name: circlet\n  listen: "127.0.0.1:${own.route}"\n  no_advertise: ${hasSides}\n  ${gate}\n  routes: [\n${routes.join('\n')}\n  ]\n}\n`;
   return `server_name: ${name}
 listen: "127.0.0.1:${own.client}"
 max_payload: 1MB
