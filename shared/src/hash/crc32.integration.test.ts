@@ -37,5 +37,5 @@ it('a garbage collection during the checksum of a small array does not abort the
   const run = spawnSync(process.execPath, [...flags, '--input-type=module', '-e', PROGRAM], {
     encoding: 'utf8',
   });
-  expect([run.signal, run.stdout]).toEqual([null, `${0x75_8d_63_36}\n`]);
+  expect([run.signal, run.stdout]).toEqual([null, '1972200246\n']);
 });
