@@ -1,11 +1,13 @@
 import { execFile, spawn } from 'node:child_process';
 import { once } from 'node:events';
-import { mkdtempSync, readdirSync, rmSync } from 'node:fs';
+import { mkdtempSync, readdirSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
+import { text } from 'node:stream/consumers';
 import { promisify } from 'node:util';
 import type { TraceDetail, TraceSpan } from '@circlet/shared/api/dev.ts';
 import { RELEASE } from '@circlet/shared/testing/releases.ts';
+import { temporaryFolder } from '@circlet/shared/testing/temporary-folder.ts';
 import { expect, it, onTestFinished, vi } from 'vitest';
 import { ReceivedTraces } from '../testing/received-traces.ts';
 import { exportTo, startReceiver } from '../testing/trace-receiver.ts';
@@ -125,4 +127,24 @@ it('a development cluster serves a released backup without its secrets, and rest
   const [url] = /http:\/\/[\d.:]+/.exec(String((await once(child.stdout, 'data'))[0])) ?? [];
   expect(await (await fetch(`${url}/v1/atomic/shop/counter`)).text()).toBe('7');
   await expect(run(process.execPath, args, { cwd })).rejects.toThrow("already has a cluster's data");
+});
+
+it('a development cluster names a reconciler that keeps it from starting, and a signal then ends it quietly', async () => {
+  const cwd = temporaryFolder();
+  writeFileSync(join(cwd, 'stuck.mjs'), 'await new Promise(() => {});');
+  const start = (...flags: string[]) => {
+    const child = spawn(process.execPath, [START, '--port', '0', ...flags], { cwd });
+    onTestFinished(() => void child.kill('SIGKILL'));
+    return child;
+  };
+  const child = start('--reconcilers', '.');
+  const stderr = text(child.stderr);
+  expect(String((await once(child.stdout, 'data'))[0])).toMatch(/"stuck".*reconciler_still_loading/);
+  child.kill('SIGTERM');
+  expect(await once(child, 'exit')).toEqual([0, null]);
+  expect(await stderr).toBe('');
+  const again = start();
+  expect(String((await once(again.stdout, 'data'))[0])).toContain('Circlet is serving');
+  again.kill('SIGTERM');
+  await once(again, 'exit');
 });

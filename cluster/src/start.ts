@@ -6,7 +6,7 @@ import { coordinatorOptions } from '@circlet/coordinator/options.ts';
 import { ignoredLogEvent, unknownVariables } from '@circlet/shared/config/ignored-settings.ts';
 import { refuseRepeatedSelectors } from '@circlet/shared/api/repeated-options.ts';
 import { fileErrorText } from '@circlet/shared/io/file-errors.ts';
-import { stopOnSignal } from '@circlet/shared/io/signals.ts';
+import { exitOnSignal, stopOnSignal } from '@circlet/shared/io/signals.ts';
 import { sendLastSpans } from '@circlet/otel/traces/tracing.ts';
 import { createLogger, writeLog, terminalDestination } from '@circlet/otel/log.ts';
 import { banner } from './banner.ts';
@@ -110,7 +110,9 @@ async function main(): Promise<void> {
   // Tracing starts before the pods, which check only once whether it is enabled.
   // With --jaeger-url, the console links to Jaeger only if it has no traces of its own.
   const traced = traces || jaegerUrl === undefined ? await startLocalTraces(traces === true) : undefined;
-  const starting = startEmbedded({
+  // A reconciler can delay the start by a minute, which a signal must not wait for.
+  exitOnSignal();
+  const cluster = await startEmbedded({
     dataDir,
     host,
     port,
@@ -127,14 +129,12 @@ async function main(): Promise<void> {
       process.exit(70);
     },
   });
-  // The handler is installed before the start completes, so a signal during startup also stops the cluster
-  // cleanly.
   stopOnSignal(async () => {
-    await (await starting).stop();
+    await cluster.stop();
     await sendLastSpans(LAST_SPANS_MS);
   }, STOP_WITHIN_MS);
-  await drill?.untilRefilled((await starting).url);
-  process.stdout.write(banner(await starting, host, dataDir, traced !== undefined));
+  await drill?.untilRefilled(cluster.url);
+  process.stdout.write(banner(cluster, host, dataDir, traced !== undefined));
 }
 
 function ipAddress(given: string): string {

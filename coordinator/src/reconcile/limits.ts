@@ -27,6 +27,9 @@ export const LIMITS: Limits = {
   pauseMsMax: 30_000,
 };
 
+/** A coordinator serves only once its modules have loaded, so it names a module that takes this long. */
+export const SLOW_LOAD_MS = 10_000;
+
 /**
  * The heap of a module's process. Memory outside the heap (typed arrays) is bounded only by the time limit.
  */

@@ -35,6 +35,8 @@ watchdog.unref();
 process.on('unhandledRejection', () => undefined);
 
 process.on('message', (request: ModuleRequest) => sendToParent(handleMerge(request)));
+// If the parent exits while the module is loading, Node would warn of an unsettled await in this file.
+process.on('disconnect', () => process.exit(0));
 sendToParent(await load());
 // oxlint-disable-next-line unicorn/require-post-message-target-origin -- it is a worker, not a window
 watchdog.postMessage('loaded');

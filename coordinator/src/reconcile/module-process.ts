@@ -65,7 +65,7 @@ export class ModuleProcess {
     if (verdict === 'died') return { refused: `${await this.ended}.` };
     if (verdict === 'timed_out')
       return {
-        refused: `it has not loaded after ${this.limits.loadMs / 1000} s: it waits for something, or the machine is overloaded.`,
+        refused: `the module has not loaded after ${this.limits.loadMs / 1000} s: it waits for something, or the machine is overloaded.`,
       };
     if ('refused' in verdict) await this.end();
     else this.state = 'ready';
@@ -103,7 +103,7 @@ export class ModuleProcess {
 
 function reasonOf(code: number | null, signal: string | null, { loadCpuMs }: Limits): string {
   if (signal === 'SIGALRM')
-    return `loading it and merging its samples about 2,000 times takes more than ${loadCpuMs / 1000} s of CPU time: an endless loop, or large samples`;
+    return `loading the module and checking it on its samples takes more than ${loadCpuMs / 1000} s of CPU time: an endless loop, or large samples`;
   if (signal === 'SIGABRT') return `it takes more than ${HEAP_MIB_MAX} MiB of memory`;
   return `its process exited unexpectedly (${signal ?? `code ${code}`})`;
 }

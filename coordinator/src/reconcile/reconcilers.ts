@@ -1,7 +1,7 @@
 import { readdir } from 'node:fs/promises';
 import { join } from 'node:path';
 import type { Place } from './contract.ts';
-import { LIMITS, LOADING_MAX, type Limits, MODULES_MAX } from './limits.ts';
+import { LOADING_MAX, type Limits, MODULES_MAX, SLOW_LOAD_MS } from './limits.ts';
 import { moduleName } from './module-name.ts';
 import { Reconciler } from './reconciler.ts';
 import type { StoredValue } from './stored.ts';
@@ -31,9 +31,14 @@ export class Reconcilers {
 
   /**
    * Loads and checks every module in a directory, without subdirectories. A refused module is listed in
-   * `refused` and does not affect the others. Rejects only if the directory cannot be read.
+   * `refused` and does not affect the others. Rejects only if the directory cannot be read. `onSlow` gets the name of a
+   * module that keeps the caller waiting.
    */
-  static async load(directory: string, limits: Limits = LIMITS): Promise<Reconcilers> {
+  static async load(
+    directory: string,
+    limits: Limits,
+    onSlow?: (name: string) => void,
+  ): Promise<Reconcilers> {
     const files = (await readdir(directory)).filter((file) => moduleName(file) !== undefined).toSorted();
     const byName = new Map<string, Reconciler>();
     const refused: RefusedModule[] = [];
@@ -43,7 +48,9 @@ export class Reconcilers {
       for (const [index, [name, sameName]] of modules) {
         const obstacle = obstacleTo(sameName, index);
         const file = join(directory, sameName.join());
+        const slow = setTimeout(() => onSlow?.(name), SLOW_LOAD_MS);
         const loaded = obstacle === undefined ? await Reconciler.load(file, limits) : { refused: obstacle };
+        clearTimeout(slow);
         if (loaded instanceof Reconciler) byName.set(name, loaded);
         else refused.push({ name, why: loaded.refused });
       }

@@ -1,6 +1,7 @@
 import { LAST_WRITE_WINS, SIBLINGS } from '@circlet/shared/api/codes.ts';
 import type { LogEvent } from '@circlet/shared/host/machine.ts';
 import { type FullKey, splitKey } from '@circlet/shared/ring/key.ts';
+import { LIMITS } from '../../reconcile/limits.ts';
 import { Reconcilers as Loaded } from '../../reconcile/reconcilers.ts';
 import { mergedType } from '../../reconcile/stored.ts';
 import type { Part } from '../part.ts';
@@ -20,7 +21,9 @@ const NONE: Modules = { ...NO_RECONCILERS, close: () => Promise.resolve() };
  */
 export async function loadModules(directory: string, log: (event: LogEvent) => void): Promise<Modules> {
   if (directory === '') return NONE;
-  const loaded = await Loaded.load(directory);
+  const loaded = await Loaded.load(directory, LIMITS, (name) =>
+    log({ level: 'warn', event: 'reconciler_still_loading', fields: { name } }),
+  );
   const names = loaded.names.filter((name) => !RESERVED.includes(name));
   const shadowed = loaded.names
     .filter((name) => RESERVED.includes(name))
