@@ -18,7 +18,8 @@ export function etcdProgram(): string {
   writeFileSync(join(folder, 'go.mod'), `module etcd\n\ngo 1.27\n\nrequire ${MODULE} v${ETCD_VERSION}\n`);
   execFileSync('go', ['build', '-C', folder, '-mod=mod', '-o', program, MODULE], {
     env: { ...process.env, CGO_ENABLED: '0' },
-    stdio: 'inherit',
+    // Go reports its downloads on stderr, which a benchmark keeps for errors.
+    stdio: ['ignore', process.stdout, process.stdout],
   });
   return program;
 }
