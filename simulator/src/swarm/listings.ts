@@ -1,4 +1,4 @@
-import { compareBytes, equalBytes } from '@circlet/shared/codec/bytes.ts';
+import { latin1 } from '@circlet/shared/codec/bytes.ts';
 import type { NoResponse } from '@circlet/coordinator/core/admin/operator-requests.ts';
 import type { ListRequest, ListResponse } from '@circlet/coordinator/core/list/page.ts';
 import { must } from '@circlet/shared/assert.ts';
@@ -13,6 +13,11 @@ import type { Tally } from './tally.ts';
 /** The start of the one bucket that holds all keys. */
 const FIRST = fullKey(Buffer.from('bucket'), new Uint8Array(0));
 const GIVE_UP_MS = 200;
+
+/** The product sorts with `compareBytes`, so a check that used it too would excuse its faults. */
+function isBefore(a: Uint8Array, b: Uint8Array): boolean {
+  return latin1(a) < latin1(b);
+}
 
 /** Lists keys and checks the result: every live key appears once and in order, and no deleted key appears. */
 export class Listings {
@@ -56,7 +61,7 @@ export class Listings {
     const other = must(keys[(step.id >> 2) % keys.length], 'a key').key;
     const request = {
       from,
-      end: step.id % 5 === 0 && compareBytes(from, other) < 0 ? other : prefixEnd(FIRST),
+      end: step.id % 5 === 0 && isBefore(from, other) ? other : prefixEnd(FIRST),
       reverse: step.id % 7 < 3,
       limit: 1 + (step.id % (2 * keys.length)),
       r,
@@ -77,17 +82,17 @@ export class Listings {
   ): void {
     const { keys, blame, watch } = this.options;
     const ascending = reverse ? names.toReversed() : names;
-    if (ascending.some(({ key }, i) => compareBytes(key, ascending[i - 1]?.key ?? FIRST) <= 0))
+    if (ascending.some(({ key }, i) => !isBefore(ascending[i - 1]?.key ?? FIRST, key)))
       blame('I6', `${source} is not in order`);
     const [lower, upper] = reverse ? [next ?? from, end] : [from, next ?? end];
-    const isCovered = (key: Uint8Array) => compareBytes(key, lower) >= 0 && compareBytes(key, upper) < 0;
+    const isCovered = (key: Uint8Array) => !isBefore(key, lower) && isBefore(key, upper);
     if (names.some(({ key }) => !isCovered(key))) blame('I6', `${source} has a key outside its range`);
     const vnodes = watch.topologies.newest?.vnodes ?? 1;
     const isInPage = ({ key }: PlanKey) =>
       isCovered(key) && !missing.includes(vnodeOf(positionOf(key), vnodes));
     keys.forEach((key, i) => {
       const claim = claims[i]?.absent;
-      const name = names.find((each) => equalBytes(each.key, key.key));
+      const name = names.find((each) => latin1(each.key) === latin1(key.key));
       if (claim === undefined) return;
       const live = key.ledger.certainlyLive(claim, undefined);
       if (name === undefined && live !== undefined && isInPage(key))
