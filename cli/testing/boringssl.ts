@@ -8,7 +8,7 @@ import { findProgram } from '../../tools/scripts/ensure-programs.ts';
 import { savedSecrets } from './overlay.ts';
 
 /** Bun 1.3 verifies certificates with a BoringSSL as strict as Envoy's. Later versions, and workerd, accept more. */
-export const BUN: string | undefined = findProgram('bun');
+export const BUN: string | undefined = findProgram('bun-1.3.11');
 
 /** Serves an overlay's HTTPS certificate on loopback, and connects with Bun. Returns "ok" or the error's code. */
 export async function boringSslHandshake(overlay: string): Promise<string> {

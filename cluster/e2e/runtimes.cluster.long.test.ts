@@ -1,7 +1,12 @@
+import { spawnSync } from 'node:child_process';
+import { once } from 'node:events';
 import { copyFileSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { connect } from 'node:net';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
+import { connect as connectTls } from 'node:tls';
+import { selfSigned } from '@circlet/shared/testing/certificate.ts';
+import { temporaryFolder } from '@circlet/shared/testing/temporary-folder.ts';
 import { changesIn, openStream } from '@circlet/coordinator/testing/event-stream.ts';
 import { exportTo, type Receiver, startReceiver } from '../testing/trace-receiver.ts';
 import { ReceivedTraces } from '../testing/received-traces.ts';
@@ -11,6 +16,7 @@ import { embeddedConsole } from '../../tools/scripts/build/console.ts';
 import { expectConsoleAt } from '../../console/testing/served.ts';
 import { findProgram } from '../../tools/scripts/ensure-programs.ts';
 import { type CoordinatorProcess, startCoordinator } from '../testing/coordinator-process.ts';
+import { allowLoggedErrors } from '../testing/logged-errors.ts';
 import { type LocalCluster, startLocalCluster } from '../testing/local-cluster.ts';
 
 /** The packaged coordinator on Deno and on Bun, each beside storage nodes and a coordinator on Node. */
@@ -64,11 +70,9 @@ function raw(port: number, bytes: string) {
 }
 
 describe.each([
-  ['deno', ['run', '--allow-all']],
-  ['bun', []],
-] as const)('a coordinator on %s', (runtime, flags) => {
-  const program = findProgram(runtime);
-
+  ['deno', findProgram('deno'), ['run', '--allow-all']],
+  ['bun', findProgram('bun-1.5.0'), []],
+] as const)('a coordinator on %s', (runtime, program, flags) => {
   describe.skipIf(program === undefined)(`(needs ${runtime})`, () => {
     let edge: CoordinatorProcess;
     const at = (path: string, init?: RequestInit) => fetch(`${edge.url}${path}`, init);
@@ -185,6 +189,46 @@ describe.each([
       expect((await at('/healthz/ready')).status).toBe(200);
     });
 
+    it.each([
+      [
+        'offers HTTP/2',
+        'Connection: Upgrade, HTTP2-Settings\r\nUpgrade: h2c\r\nHTTP2-Settings: AAMAAABk',
+        200,
+      ],
+      ['has 20 kB of headers', `X-A: ${'x'.repeat(20_000)}`, 431],
+    ])('the coordinator responds to a request that %s', async (_, headers, status) => {
+      const connection = raw(
+        edge.port,
+        `GET /healthz/live HTTP/1.1\r\nHost: localhost\r\n${headers}\r\n\r\n`,
+      );
+      await expect.poll(() => connection.text, POLL).toMatch(new RegExp(`^HTTP/1.1 ${status} .*\\{`, 's'));
+      connection.socket.destroy();
+    });
+
+    it('the coordinator serves a renewed certificate once its key has arrived, and reports the expiry of the one that it serves', async () => {
+      allowLoggedErrors('certificate_unusable');
+      const [old, renewed] = [selfSigned(temporaryFolder(), 5), selfSigned(temporaryFolder(), 365)];
+      const env = { CIRCLET_TLS_CERT_FILE: old.certFile, CIRCLET_TLS_KEY_FILE: old.keyFile };
+      const commandLine = [program ?? '', ...flags, ...entryIn(dist)];
+      const secure = await startCoordinator(cluster, `${runtime}-tls`, commandLine, env);
+      onTestFinished(() => secure.child.stop(0));
+      const daysLeft = async () => {
+        const socket = connectTls({ host: '127.0.0.1', port: secure.port, ca: [old.cert, renewed.cert] });
+        await once(socket, 'secureConnect');
+        const servedMs = Date.parse(socket.getPeerCertificate().valid_to);
+        socket.destroy();
+        const metrics = await (await fetch(`${secure.metricsUrl}/metrics`)).text();
+        const reported = /^circlet_credential_expiry_time.*HTTPS.* (\d+)$/m.exec(metrics)?.[1];
+        return [servedMs, 1000 * Number(reported)].map((ms) => Math.round((ms - Date.now()) / 86_400_000));
+      };
+      await expect.poll(daysLeft, POLL).toEqual([5, 5]);
+      writeFileSync(old.certFile, renewed.cert);
+      await expect.poll(secure.output, POLL).toContain('certificate_unusable');
+      expect(await daysLeft()).toEqual([5, 5]);
+      writeFileSync(old.keyFile, renewed.key);
+      await expect.poll(daysLeft, POLL).toEqual([365, 365]);
+    });
+
     it('the coordinator closes a silent connection and one whose body never ends, but keeps an older one that is in use', async () => {
       const request = 'GET /healthz/live HTTP/1.1\r\nHost: localhost\r\n\r\n';
       const used = raw(edge.port, request);
@@ -230,6 +274,17 @@ describe.each([
       expect(lines.at(-1)).toContain('"stopped"');
     });
   });
+});
+
+const OLD_BUN = findProgram('bun-1.3.11');
+
+it.skipIf(OLD_BUN === undefined)('a coordinator and a client refuse to run on a Bun before 1.5', () => {
+  const client = `(await import('${join(ROOT, 'client/src/index.ts')}')).connect({ url: 'http://127.0.0.1:1' })`;
+  for (const args of [[join(dist, COORDINATOR)], ['--no-install', '--eval', client]])
+    expect(spawnSync(OLD_BUN ?? '', args, { encoding: 'utf8' })).toMatchObject({
+      status: 1,
+      stderr: expect.stringContaining('needs Bun 1.5 or later; this is 1.3.11'),
+    });
 });
 
 describe('the options of the console', () => {

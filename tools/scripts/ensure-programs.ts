@@ -1,11 +1,13 @@
 import { execFileSync, spawnSync } from 'node:child_process';
-import { accessSync, constants, mkdirSync } from 'node:fs';
+import { accessSync, constants, mkdirSync, rmSync, symlinkSync } from 'node:fs';
 import { delimiter, join } from 'node:path';
 
 /** The package that has a program. conda-forge has those that Debian lacks, or has only in an old version. */
 interface Source {
   readonly debian?: string;
   readonly conda?: string;
+  /** For a version that neither has. The program's name has the version too, so no other on the PATH stands in. */
+  readonly npm?: { readonly spec: string; readonly bin: string };
   /** For a program that neither has. */
   readonly go?: { readonly module: string; readonly main: string };
 }
@@ -17,8 +19,10 @@ const FOR_CI = {
   chromium: { debian: 'chromium' },
   strace: { debian: 'strace' },
   deno: { conda: 'deno' },
-  // The manual names this version, and cli/testing/boringssl.ts needs it.
-  bun: { conda: 'bun=1.3' },
+  // The oldest that the manual allows.
+  'bun-1.5.0': { npm: { spec: 'bun@1.5.0', bin: 'bun' } },
+  // Only for its BoringSSL (cli/testing/boringssl.ts).
+  'bun-1.3.11': { npm: { spec: 'bun@1.3.11', bin: 'bun' } },
   caddy: { conda: 'caddy' },
   kubectl: { conda: 'kubernetes-client=1.34' },
 };
@@ -55,7 +59,7 @@ export function findProgram(name: Program): string | undefined {
     .find(isExecutable);
 }
 
-/** Installs what is missing, with apt-get (as root), micromamba and Go, and fails if a program is still missing. */
+/** Installs what is missing, with apt-get (as root), micromamba, npm and Go, and fails if a program is still missing. */
 function ensurePrograms(programs: Readonly<Record<string, Source>>): void {
   const missing = (): string[] => Object.keys(programs).filter(isMissing);
   const debian = missing().flatMap((name) => programs[name]?.debian ?? []);
@@ -70,14 +74,24 @@ function ensurePrograms(programs: Readonly<Record<string, Source>>): void {
     install('micromamba', 'install', '-y', '-q', '-p', CONDA_PREFIX, '-c', 'conda-forge', ...conda);
   }
   for (const name of missing()) {
-    const source = programs[name]?.go;
-    if (source !== undefined && has('go', 'version')) buildWithGo(name, source);
+    const { npm, go } = programs[name] ?? {};
+    if (npm !== undefined) installWithNpm(name, npm);
+    if (go !== undefined && has('go', 'version')) buildWithGo(name, go);
   }
   if (missing().length === 0) return;
   process.stderr.write(
     `These programs are missing: ${missing().join(', ')}. Install them, or run this as root with apt-get, micromamba and Go.\n`,
   );
   process.exitCode = 1;
+}
+
+function installWithNpm(name: string, { spec, bin }: NonNullable<Source['npm']>): void {
+  install('npm', 'install', '--no-audit', '--no-fund', '--prefix', join(CONDA_PREFIX, name), spec);
+  const link = join(CONDA_PREFIX, 'bin', name);
+  mkdirSync(join(CONDA_PREFIX, 'bin'), { recursive: true });
+  // A link outlives the folder that it points to.
+  rmSync(link, { force: true });
+  symlinkSync(join('..', name, 'node_modules/.bin', bin), link);
 }
 
 /** Builds in the module's own folder, because `go install` refuses a module that has a `replace`. */

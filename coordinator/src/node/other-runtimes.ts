@@ -1,12 +1,9 @@
 import type { IncomingMessage, Server, ServerResponse } from 'node:http';
 import type { Socket } from 'node:net';
 
-/**
- * Workarounds for the ways in which `node:http` of Deno and Bun differs from Node's
- * (docs/install.md#deno-and-bun).
- */
-export const IS_BUN = 'bun' in process.versions;
-export const IS_NODE = !IS_BUN && !('deno' in process.versions);
+/** Where Deno and Bun differ from Node (docs/reference/runtimes.md#deno-and-bun). */
+export const IS_DENO = 'deno' in process.versions;
+export const IS_NODE = !IS_DENO && !('bun' in process.versions);
 
 interface Bounds {
   readonly headersTimeoutMs: number;
@@ -16,9 +13,9 @@ interface Bounds {
 }
 
 /**
- * Closes connections that are idle, too slow or over the limit. Bun ignores the server's options for that.
- * Deno counts `headersTimeout` from the start of the connection and never resets it, so it would close a busy
- * connection in the middle of a write.
+ * Closes connections that are idle, too slow or over the limit, in place of the server's options. Deno counts
+ * `headersTimeout` from the start of the connection and never resets it, so it would close a busy connection in the
+ * middle of a write.
  */
 export function enforceBounds(server: Server, bounds: Bounds): void {
   const connections = new Map<Socket, Connection>();
@@ -76,27 +73,4 @@ class Connection {
   private closeAfter(ms: number, isDue = (): boolean => true): NodeJS.Timeout {
     return setTimeout(() => isDue() && this.socket.destroy(), ms).unref();
   }
-}
-
-/** Bun does not close a response when its client disconnects, so a stream or a wait would not notice. */
-export function closeWhenAborted(incoming: IncomingMessage, outgoing: ServerResponse): void {
-  incoming.once('aborted', () => outgoing.emit('close'));
-}
-
-/** Headers of which Node keeps only the first occurrence. */
-const SINGLE = new Set(['authorization', 'content-length', 'content-type', 'host']);
-
-/**
- * Joins repeated headers as Node does. Bun keeps only the last, which would drop an `If-Match` or hide a
- * second context.
- */
-export function joinRepeatedHeaders({ rawHeaders, headers }: IncomingMessage): void {
-  if (rawHeaders.length === 2 * Object.keys(headers).length) return;
-  const seen = new Map<string, string>();
-  for (let at = 0; at < rawHeaders.length; at += 2) {
-    const [name, value] = [rawHeaders[at]?.toLowerCase() ?? '', rawHeaders[at + 1] ?? ''];
-    const before = seen.get(name);
-    seen.set(name, before === undefined ? value : SINGLE.has(name) ? before : `${before}, ${value}`);
-  }
-  for (const [name, value] of seen) headers[name] = value;
 }

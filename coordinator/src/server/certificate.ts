@@ -1,3 +1,4 @@
+import { createPrivateKey, X509Certificate } from 'node:crypto';
 import { createSecureContext } from 'node:tls';
 import { type CredentialExpiry, expiryOf } from '@circlet/shared/io/certificate-expiry.ts';
 import type { LogEvent } from '@circlet/shared/host/machine.ts';
@@ -24,9 +25,14 @@ export class Certificate {
         // TLS takes an empty file for no certificate, and would then fail every handshake.
         if (cert.trim() === '' || key.trim() === '') throw new Error('the certificate or its key is empty');
         createSecureContext({ cert, key });
-        this.expiries = [{ kind: 'certificate', name: 'HTTPS', atMs: expiryOf(cert) }];
+        // Deno does not compare them, and Node only if they are of the same algorithm.
+        if (!new X509Certificate(cert).checkPrivateKey(createPrivateKey(key)))
+          throw new Error('the key is not that of the certificate');
+        const atMs = expiryOf(cert);
+        for (const listener of this.listeners) listener({ cert, key });
+        // Only now, because the alert must be about the certificate that clients get.
+        this.expiries = [{ kind: 'certificate', name: 'HTTPS', atMs }];
         this.pem = { cert, key };
-        for (const listener of this.listeners) listener(this.pem);
       },
       adopted: () => log({ level: 'info', event: 'certificate_changed' }),
       refused: (reason) => log({ level: 'alarm', event: 'certificate_unusable', fields: { reason } }),
