@@ -205,6 +205,19 @@ describe.each([
       connection.socket.destroy();
     });
 
+    it('the coordinator serves pipelined requests in order, and closes a connection that has too many', async () => {
+      const key = `/v1/atomic/${runtime}/pipelined HTTP/1.1\r\nHost: [0:0:0:0:0:0:0:1]\r\n`;
+      const turn = (value: string) =>
+        `PUT ${key}Content-Length: ${value.length}\r\n\r\n${value}GET ${key}\r\n`;
+      const values = ['1', '2', '3'.repeat(200_000), '4'];
+      const ordered = raw(edge.port, values.map(turn).join(''));
+      await expect.poll(() => ordered.text.match(/(?<=\r\n\r\n)\d+/g), POLL).toEqual(values);
+      const wait = `GET ${kv}/never?wait=60 HTTP/1.1\r\nHost: localhost\r\n\r\n`;
+      ordered.socket.write(wait + turn('5').repeat(512));
+      await expect.poll(() => ordered.socket.closed, POLL).toBe(true);
+      expect(await (await at(`/v1/atomic/${runtime}/pipelined`)).text()).toBe('4');
+    });
+
     it('the coordinator serves a renewed certificate once its key has arrived, and reports the expiry of the one that it serves', async () => {
       allowLoggedErrors('certificate_unusable');
       const [old, renewed] = [selfSigned(temporaryFolder(), 5), selfSigned(temporaryFolder(), 365)];

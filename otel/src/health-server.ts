@@ -1,7 +1,8 @@
-import { createServer } from 'node:http';
+import { createServer, type RequestListener } from 'node:http';
 import type { AddressInfo } from 'node:net';
 import { listen } from './listen.ts';
 import type { Telemetry } from './metrics/telemetry.ts';
+import { Pipelines } from './pipelines.ts';
 
 /** The result of a health probe. */
 export interface HealthReport {
@@ -42,6 +43,11 @@ export function isHealthy({ checks }: HealthReport): boolean {
   return Object.values(checks).every((check) => check === OK);
 }
 
+/** Far more than probes and scrapers need, since a probe that finds no room gets the pod restarted. */
+const CONNECTIONS_MAX = 4_096;
+/** Frees the connection of a client that does not read its response. */
+const SILENCE_MS_MAX = 60_000;
+
 export interface HealthServer {
   readonly port: number;
   close(): void;
@@ -63,7 +69,7 @@ export async function serveHealth(
     '/healthz/live': () => health.live(),
     '/healthz/ready': (isStrict) => health.ready(isStrict),
   };
-  const server = createServer((request, response) => {
+  const serve: RequestListener = (request, response) => {
     const report = reports[request.url ?? '']?.(request.headers['circlet-probe'] === 'strict');
     const refusal = refusalOf(request.headers.host);
     if (report !== undefined) {
@@ -88,7 +94,12 @@ export async function serveHealth(
     } else {
       response.writeHead(404).end();
     }
-  });
+  };
+  // Node would refuse a missing Host or an unknown `Expect` itself, and those requests would wait without a bound.
+  const { add } = new Pipelines({ serve });
+  const server = createServer({ requireHostHeader: false }, add).on('checkExpectation', add);
+  server.maxConnections = CONNECTIONS_MAX;
+  server.timeout = SILENCE_MS_MAX;
   server.headersTimeout = 5_000;
   server.requestTimeout = 5_000;
   await listen(server, { host, port });

@@ -78,15 +78,6 @@ describe('responses that a client does not read', () => {
       await expect.poll(() => responses.used).toBe(0);
     },
   );
-
-  it('small responses count against the budget when they pile up in a pipeline', async () => {
-    const { responses, put, listen } = rig();
-    await put('k', 'x'.repeat(16_000));
-    const stalled = neverReading(await listen(), head('GET /v1/kv/b/k').repeat(1_000));
-    await expect.poll(() => responses.used).toBeGreaterThan(MIB);
-    stalled.destroy();
-    await expect.poll(() => responses.used).toBe(0);
-  });
 });
 
 describe('large request bodies', () => {

@@ -67,7 +67,7 @@ it('waiting requests count against --requests-max, and a request over the limit 
   expect(count.isFull).toBe(false);
 });
 
-it('no more than 8,192 requests wait, however many are pipelined', () => {
+it('no more than 8,192 requests wait, however many arrive', () => {
   const { pacer, begun: started, ask: send } = rig();
   pacer.onConnection();
   send(50_000);

@@ -91,8 +91,5 @@ class Queue {
 const REQUESTS_PER_ITERATION = 128;
 /** Long enough to accept a full backlog, yet an endless stream of connections cannot block requests. */
 const HOLD_MS_MAX = 1_000;
-/**
- * More than the number of connections. Only pipelining clients reach it, and Node stops reading from them
- * once responses pile up.
- */
+/** Twice the default number of connections. Each has one request here at most, which stays if its client leaves. */
 const WAITING_MAX = 8_192;

@@ -16,7 +16,6 @@ const STALLED_SHARE = 1 / 4;
  */
 export class UnsentResponses {
   private readonly admission: Admission;
-  private readonly bySocket = new WeakMap<Socket, Set<CapacityShare>>();
   /** Oldest first. */
   private readonly held = new Map<CapacityShare, { readonly socket: Socket; readonly sinceMs: number }>();
 
@@ -39,12 +38,8 @@ export class UnsentResponses {
     const body = typeof given === 'string' ? Buffer.from(given) : given;
     const share = new CapacityShare(this.admission.responses, request.tenant);
     share.add(body.length);
-    const shares = this.sharesOf(socket).add(share);
     this.held.set(share, { socket, sinceMs: performance.now() });
-    outgoing.once('close', () => {
-      this.release(share);
-      shares.delete(share);
-    });
+    outgoing.once('close', () => this.release(share));
     return body;
   }
 
@@ -58,11 +53,11 @@ export class UnsentResponses {
     let spareBytes = STALLED_SHARE * responses.max;
     if (isFull || before <= spareBytes) return false;
     const stalledSinceMs = performance.now() - STALLED_MS;
-    for (const [{ bytes }, { socket, sinceMs }] of this.held) {
+    for (const [share, { socket, sinceMs }] of this.held) {
       if (sinceMs > stalledSinceMs) break;
-      if (bytes <= spareBytes) spareBytes -= bytes;
+      if (share.bytes <= spareBytes) spareBytes -= share.bytes;
       else {
-        for (const share of this.sharesOf(socket)) this.release(share);
+        this.release(share);
         socket.destroy();
       }
     }
@@ -73,28 +68,10 @@ export class UnsentResponses {
     share.release();
     this.held.delete(share);
   }
-
-  /**
-   * Tracks shares by socket, because a queued pipelined response gets no `close` event when its connection
-   * closes.
-   */
-  private sharesOf(socket: Socket): Set<CapacityShare> {
-    const known = this.bySocket.get(socket);
-    if (known !== undefined) return known;
-    const shares = new Set<CapacityShare>();
-    this.bySocket.set(socket, shares);
-    socket.once('close', () => {
-      for (const share of shares) this.release(share);
-    });
-    return shares;
-  }
 }
 
-/**
- * Counts large bodies, and responses that wait behind another on their connection (these have no socket yet).
- * A stream is read only as fast as its client reads, and a response to HEAD sends no body.
- */
+/** Counts large bodies. A stream is read only as fast as its client reads, and a response to HEAD sends no body. */
 function isCounted(body: Reply['body'], outgoing: ServerResponse): body is string | Uint8Array {
   if (body === null || isStream(body) || outgoing.req.method === 'HEAD') return false;
-  return body.length > SMALL_BYTES_MAX || outgoing.socket === null;
+  return body.length > SMALL_BYTES_MAX;
 }

@@ -154,7 +154,7 @@ export class Admission {
 
   /**
    * The last check has the highest threshold. It catches responses whose size is unknown until they are built,
-   * such as key listings, and small ones that pile up in a pipeline.
+   * such as key listings.
    */
   hasRoomForResponse(tenant: Tenant): boolean {
     const { responses } = this;

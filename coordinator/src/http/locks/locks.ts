@@ -135,7 +135,7 @@ export class LockHandler {
   private async checkClient(request: HttpRequest, { bucket }: LockName): Promise<void> {
     await this.options.watches.authenticateAgain(request);
     authorize(request, bucket);
-    // A pipelined request gets no event when its connection closes.
+    // No event reports a connection that closed before the handler began to listen.
     if (request.isDisconnected) throw new Refused(LOCK_HELD);
   }
 

@@ -87,7 +87,7 @@ export class OpenWatches {
     const openedMs = monotonicMs();
     let cutOffSinceMs: number | undefined;
     const next = async (): Promise<TimedBatch | undefined> => {
-      // A pipelined request gets no event when its connection closes.
+      // No event reports a connection that closed before the handler began to listen.
       if (request.isDisconnected) close();
       const batch = this.closers.has(close) ? await watch.next(this.nowMs) : undefined;
       const elapsedMs = Math.floor(monotonicMs() - openedMs);
