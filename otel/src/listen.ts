@@ -22,5 +22,8 @@ export async function listen(server: Server, options: ListenOptions): Promise<vo
 function unmapAddress(socket: Socket): void {
   const address = socket.remoteAddress;
   if (address?.startsWith(MAPPED))
-    Object.defineProperty(socket, 'remoteAddress', { value: address.slice(MAPPED.length) });
+    Object.defineProperties(socket, {
+      remoteAddress: { value: address.slice(MAPPED.length) },
+      remoteFamily: { value: 'IPv4' },
+    });
 }

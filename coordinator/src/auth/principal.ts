@@ -49,6 +49,9 @@ export class Principal {
 /** The principal of every request when authentication is off (`--insecure-dev`). */
 export const ANONYMOUS = new Principal(ANONYMOUS_CALLER, [{ buckets: ['*'], may: RIGHTS }]);
 
+/** The principal of a request whose credentials have not been checked. */
+export const NOBODY = new Principal('', []);
+
 function covers(pattern: string, bucket: string): boolean {
   return pattern.endsWith('*') ? bucket.startsWith(pattern.slice(0, -1)) : pattern === bucket;
 }

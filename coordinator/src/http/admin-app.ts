@@ -11,6 +11,7 @@ import type { AdminPort } from '../service/port.ts';
 import { ProblemReporter } from './problem-reporter.ts';
 import { Admission } from '../core/admission/admission.ts';
 import { AuditLog } from './audit-log.ts';
+import { leanHandler } from './stock-middleware.ts';
 
 export interface AdminAppOptions {
   readonly port: AdminPort;
@@ -25,10 +26,11 @@ export interface AdminAppOptions {
 export function createAdminApp(options: AdminAppOptions): App {
   const admission = new Admission({ bodyBytesMax: BODIES_IN_FLIGHT_MAX * CHANGE_BYTES_MAX });
   const log = new AuditLog(options);
-  const app = baseApp({ admission, reporter: new ProblemReporter(options), draining: options.draining });
+  const { draining, authenticator } = options;
+  const app = baseApp({ admission, reporter: new ProblemReporter(options), draining, authenticator });
   // There are no spans: admin requests are rare, and their effects appear in the cluster's logs.
-  app.use(audit(log));
-  if (options.authenticator !== undefined) app.use(authentication(operatorsOnly(options.authenticator)));
+  app.use(leanHandler(audit(log)));
+  if (authenticator !== undefined) app.use(leanHandler(authentication(operatorsOnly(authenticator))));
   app.route('/v1/changes', changeRoutes(options.port, options.buckets));
   app.route('/v1/hints', hintRoutes(options.port));
   app.route('/v1', backupRoutes(options.port));

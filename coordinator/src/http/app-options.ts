@@ -55,6 +55,6 @@ export interface AppOptions {
   readonly audit?: AuditLog | undefined;
   readonly metrics?: RequestMetrics | undefined;
   readonly clients?: RefusedClients | undefined;
-  /** Adds routes beside the API, such as the console's. They need no credentials, and no metric or trace shows them. */
+  /** Adds routes beside the API, such as the console's. They need no credentials and get no rights from them, and no metric or trace shows them. */
   readonly addPages?: ((app: Pages) => void) | undefined;
 }

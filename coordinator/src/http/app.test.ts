@@ -1,4 +1,6 @@
+import { Hono } from 'hono';
 import { bearerAuth } from 'hono/bearer-auth';
+import { matchedRoutes } from 'hono/route';
 import { describe, expect, it } from 'vitest';
 import { AdminTest } from '../../testing/admin-app.ts';
 import { problemOfResponse, testApp } from '../../testing/app.ts';
@@ -6,7 +8,7 @@ import { parseAccess } from '../auth/access-file.ts';
 import { Authenticator } from '../auth/authenticator.ts';
 import { methodsOf, routeOf } from './endpoint.ts';
 import { consoleRoutes } from './console/console.ts';
-import { respond } from './hono-env.ts';
+import { type App, type Pages, respond } from './hono-env.ts';
 import { uncachedReply } from './reply.ts';
 import { ADMIN_ROUTES, ROUTES } from './routes.ts';
 
@@ -20,7 +22,7 @@ describe('the application', () => {
       const { app } = testApp({
         addPages: (pages) =>
           pages.use(async (c) => {
-            matched = routeOf(c);
+            matched = routeOf(matchedRoutes(c));
             return c.body(null);
           }),
       });
@@ -69,13 +71,39 @@ describe('the application', () => {
     expect(headers.get('circlet-warning')).toBeNull();
   });
 
-  it('a handler that the table lacks needs a token all the same', async () => {
-    const authenticator = new Authenticator({ monotonicMs: () => 0, wallClockMs: () => 0 });
-    authenticator.adopt(parseAccess('{"tokens": []}'));
+  const authenticator = new Authenticator({ monotonicMs: () => 0, wallClockMs: () => 0 });
+  authenticator.adopt(parseAccess('{"tokens": []}'));
+
+  it.each<[string, (app: App) => unknown]>([
+    ['get', (app) => app.get('/v1/added', (c) => c.text('secret'))],
+    ['all', (app) => app.all('/v1/added', (c) => c.text('secret'))],
+    ['use', (app) => app.use('/v1/added', async (c, _next) => c.text('secret'))],
+    [
+      'route',
+      (app) =>
+        app.route(
+          '/v1',
+          new Hono().all('/added', (c) => c.text('secret')),
+        ),
+    ],
+  ])('a handler that the table lacks needs a token, if it is added with app.%s', async (_, add) => {
     const { app } = testApp({ authenticator });
-    app.get('/v1/added', (c) => c.text('secret'));
+    add(app);
     expect((await app.request('/v1/added')).status).toBe(401);
     expect((await app.request('/v1/unknown')).status).toBe(404);
+  });
+
+  it.each([
+    ['a page beside the API', '/page'],
+    ['an open route', '/healthz/live'],
+  ])('a request for %s has no rights, unless there is no authenticator', async (_, path) => {
+    const addPages = (pages: Pages) =>
+      pages.use(path, async (c, next) => {
+        await next();
+        c.res = c.json(c.get('request').principal.grants.length > 0);
+      });
+    expect(await (await testApp({ addPages, authenticator }).app.request(path)).json()).toBe(false);
+    expect(await (await testApp({ addPages }).app.request(path)).json()).toBe(true);
   });
 });
 

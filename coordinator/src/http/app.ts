@@ -14,6 +14,7 @@ import { tracing } from './middleware/tracing.ts';
 import { openApiRoutes } from './openapi/routes.ts';
 import { partsOf } from './parts.ts';
 import { ServerSpans } from './server-spans.ts';
+import { leanHandler } from './stock-middleware.ts';
 import { transactionRoutes } from './transactions/routes.ts';
 import { watchRoutes } from './watch/routes.ts';
 
@@ -34,14 +35,14 @@ export function createApp(options: AppOptions): App & { readonly buckets: Bucket
   const { corsOrigins = [], tracer, authenticator } = options;
   const spans = tracer && new ServerSpans(tracer, options.tracePolicy);
 
-  const app = baseApp(parts);
+  const app = baseApp({ ...parts, authenticator });
   options.addPages?.(app);
 
-  if (corsOrigins.length > 0) app.use(cors(corsOrigins, app));
-  app.use(metrics(parts));
-  if (options.audit !== undefined) app.use(audit(options.audit));
-  if (spans !== undefined) app.use(tracing(spans, options.monotonicMs));
-  if (authenticator !== undefined) app.use(authentication(authenticator));
+  if (corsOrigins.length > 0) app.use(leanHandler(cors(corsOrigins, app)));
+  app.use(leanHandler(metrics(parts)));
+  if (options.audit !== undefined) app.use(leanHandler(audit(options.audit)));
+  if (spans !== undefined) app.use(leanHandler(tracing(spans, options.monotonicMs)));
+  if (authenticator !== undefined) app.use(leanHandler(authentication(authenticator)));
 
   app.route('/v1', objectRoutes(parts));
   app.route('/v1', atomicRoutes(parts));

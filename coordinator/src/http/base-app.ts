@@ -1,9 +1,11 @@
 import { Hono } from 'hono';
 import { HTTPException } from 'hono/http-exception';
+import { matchedRoutes } from 'hono/route';
+import { ANONYMOUS } from '../auth/principal.ts';
 import type { Admission } from '../core/admission/admission.ts';
 import { countBodyBytes } from '../node/heap.ts';
 import { forMethod, problemOf, Refused, statusOf } from '../service/problems.ts';
-import { type Env, respond } from './hono-env.ts';
+import { type Env, type Middleware, respond } from './hono-env.ts';
 import { methodsOf, routeOf } from './endpoint.ts';
 import { pathOf, webExchange } from './exchange.ts';
 import { withWarning } from './kv/warnings.ts';
@@ -13,34 +15,53 @@ import { BodyReader } from './parse/request-body.ts';
 import { TRACE_HEADER, TRACED_HEADER } from './parse/trace-id.ts';
 import type { ProblemReporter } from './problem-reporter.ts';
 import type { HandlerResult } from './problem-response.ts';
-import { lengthOf, type Reply, toResponse } from './reply.ts';
+import { lengthOf, type Reply, toHonoResponse, toResponse } from './reply.ts';
 import { HttpRequest, type Served } from './request.ts';
 import { isWrite } from './routes.ts';
 import { failuresOf, finish } from './served.ts';
+import { isLean, leanHandler, shareBody } from './stock-middleware.ts';
 import { unrouted } from './unrouted.ts';
 
 export interface BaseAppOptions {
   readonly admission: Admission;
   readonly reporter: ProblemReporter;
   readonly draining: () => boolean;
+  /** If undefined, every request has all rights. Otherwise it has none until `authentication` has passed it. */
+  readonly authenticator: object | undefined;
 }
+
+type Responder = Env['Variables']['respond'];
 
 /** Returns an application without routes, in which each error and each unknown path becomes a problem response. */
 export function baseApp(options: BaseAppOptions): Hono<Env> {
-  const { admission, reporter } = options;
+  const { admission, reporter, authenticator } = options;
   const bodyReader = new BodyReader(admission);
-  const responder: Env['Variables']['respond'] = (request, result) => responseOf(request, result, options);
+  const respondLean: Responder = (c, result) => toResponse(replyOf(c.get('request'), result, options));
+  const respondByHono: Responder = (c, result) =>
+    toHonoResponse(c, replyOf(c.get('request'), result, options));
   const app = new Hono<Env>({ getPath: (request, given) => rawPath(request, given?.env) });
-  app.use(async (c, next) => {
+  const begin: Middleware = async (c, next) => {
     const exchange = c.env?.exchange ?? webExchange(c.req.raw);
-    c.set('request', new HttpRequest(c.req.method, exchange, routeOf(c), bodyReader));
-    c.set('respond', responder);
+    const matched = matchedRoutes(c);
+    const request = new HttpRequest(c.req.method, exchange, routeOf(matched), bodyReader);
+    if (authenticator === undefined) {
+      request.principal = ANONYMOUS;
+      request.caller = ANONYMOUS.name;
+    }
+    const needsHono = !isLean(matched);
+    c.set('request', request);
+    c.set('respond', needsHono ? respondByHono : respondLean);
+    if (needsHono && request.route !== undefined && request.route.method !== 'GET') shareBody(c, request);
     await next();
     finish(c);
-  });
+  };
+  app.use(leanHandler(begin));
   app.notFound((c) => respond(c, unrouted(c.get('request').path, methodsOf(app, c.req.path))));
   app.onError((error, c) => {
-    if (error instanceof HTTPException) return error.getResponse();
+    if (error instanceof HTTPException) {
+      const response = error.getResponse();
+      return c.newResponse(response.body, response);
+    }
     if (error instanceof Refused) return respond(c, { problem: error.problem, headers: {} });
     const { method, traceId } = c.get('request');
     reporter.alarm('http_handler_failed', error, traceId);
@@ -58,14 +79,10 @@ function rawPath(request: Request, env: Env['Bindings'] | undefined): string {
 }
 
 /**
- * Builds a response once, with all its headers. A middleware that added to it afterwards would turn the headers into a
+ * Completes a reply at once, with all its headers. A middleware that added to it afterwards would turn the headers into a
  * `Headers` object and the body into a stream, at a good part of the cost of a get.
  */
-function responseOf(
-  request: HttpRequest,
-  own: HandlerResult,
-  { reporter, draining }: BaseAppOptions,
-): Response {
+function replyOf(request: HttpRequest, own: HandlerResult, { reporter, draining }: BaseAppOptions): Reply {
   const { route, method, exchange } = request;
   const result =
     route === undefined || isWrite(route) ? own : withWarning(unknownHeaderWarning(request), own);
@@ -91,5 +108,5 @@ function responseOf(
   if (draining()) headers['Connection'] = 'close';
   const body = exchange.hold(reply.body, request);
   countBodyBytes(Number(request.header('content-length') ?? 0) + lengthOf(body));
-  return toResponse({ status: reply.status, headers, body });
+  return { status: reply.status, headers, body };
 }

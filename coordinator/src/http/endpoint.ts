@@ -1,12 +1,13 @@
 import { must } from '@circlet/shared/assert.ts';
 import type { Handler as HonoHandler, Hono } from 'hono';
-import { matchedRoutes } from 'hono/route';
+import type { RouterRoute } from 'hono/types';
 import { NO_ROOM_FOR_RESPONSE, Refused } from '../service/problems.ts';
 import { type HonoContext, type Env, respond } from './hono-env.ts';
 import { refuseIgnored } from './parse/ignored.ts';
 import type { HandlerResult } from './problem-response.ts';
 import type { HttpRequest } from './request.ts';
 import { ADMIN_ROUTES, type AdminRouteId, type AnyRoute, isWrite, type RouteId, ROUTES } from './routes.ts';
+import { leanHandler } from './stock-middleware.ts';
 
 export type Handler = (request: HttpRequest) => HandlerResult | Promise<HandlerResult>;
 
@@ -51,7 +52,7 @@ export function endpoint(id: RouteId | AdminRouteId, handler: Handler): HonoHand
     return respond(c, result);
   };
   routesOfEndpoints.set(serve, route);
-  return serve;
+  return leanHandler(serve);
 }
 
 /** A batch succeeds with `Retry-After` if only some of its operations were refused. */
@@ -60,8 +61,8 @@ function isOverloaded(result: HandlerResult): boolean {
 }
 
 /** Returns the route that will serve the request, if the table has it. */
-export function routeOf(c: HonoContext): AnyRoute | undefined {
-  for (const { handler } of matchedRoutes(c)) {
+export function routeOf(matched: readonly RouterRoute[]): AnyRoute | undefined {
+  for (const { handler } of matched) {
     const route = routesOfEndpoints.get(handler);
     if (route !== undefined) return route;
   }

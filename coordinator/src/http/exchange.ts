@@ -28,7 +28,7 @@ export interface Exchange {
   makeRoom(): boolean;
 }
 
-export const BODY_IS_UNREAD = "a middleware reads the body only with c.get('request').body()";
+export const BODY_IS_UNREAD = 'a middleware reads the body through its context, and not from the connection';
 
 /** A request without a socket, as from `app.request()`. Its signal stands for the connection. */
 export function webExchange(request: Request): Exchange {

@@ -1,3 +1,6 @@
+import type { Context } from 'hono';
+import type { StatusCode } from 'hono/utils/http-status';
+
 /** An HTTP response as plain data, before it becomes a `Response`. */
 export interface Reply {
   readonly status: number;
@@ -30,14 +33,24 @@ export const NO_STORE: HeaderFields = { 'Cache-Control': 'no-store' };
 
 /**
  * Converts a reply, whose headers it adds to. Plain headers and a complete body keep `@hono/node-server` on its fast
- * path. The length is stated, because Hono drops the body of a response to HEAD.
+ * path.
  */
-export function toResponse({ status, headers, body }: Reply): Response {
+export function toResponse(reply: Reply): Response {
+  return new Response(reply.body as Body, { status: reply.status, headers: finalHeaders(reply) });
+}
+
+/** The same, with the headers that middleware has prepared in the context. */
+export function toHonoResponse(c: Pick<Context, 'newResponse'>, reply: Reply): Response {
+  return c.newResponse(reply.body as string | null, reply.status as StatusCode, finalHeaders(reply));
+}
+
+/** The length is stated, because Hono drops the body of a response to HEAD. */
+function finalHeaders({ headers, body }: Reply): HeaderFields {
   // Otherwise Node would throw inside the adapter, which responds with plain text and raises no alarm.
   for (const name in headers)
     if (NOT_IN_HEADER.test(headers[name] as string)) throw new TypeError(`invalid character in ${name}`);
   if (body !== null && !isStream(body)) headers['Content-Length'] = `${Buffer.byteLength(body)}`;
-  return new Response(body as Body, { status, headers });
+  return headers;
 }
 
 type Body = ConstructorParameters<typeof Response>[0];

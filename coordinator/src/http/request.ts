@@ -1,6 +1,6 @@
 import { newTraceId } from '@circlet/otel/traces/span.ts';
 import { VALUE_BYTES_MAX } from '@circlet/shared/protocol/limits.ts';
-import { ANONYMOUS, type Principal } from '../auth/principal.ts';
+import { NOBODY, type Principal } from '../auth/principal.ts';
 import type { CapacityShare } from '../core/admission/capacity.ts';
 import type { Tenant } from '../core/admission/tenant.ts';
 import { type Exchange, pathOf } from './exchange.ts';
@@ -39,12 +39,12 @@ export class HttpRequest {
   readonly traceparent: string | undefined;
   /** Identifies the request in its response, the log and traces. */
   readonly traceId: string;
-  /** The authenticated client. */
-  principal: Principal = ANONYMOUS;
+  /** The authenticated client. Until then, it has no rights. */
+  principal: Principal = NOBODY;
   /** The time that the request spent waiting for a change, which is not latency. */
   waitedMs = 0;
   /** The client's name, even if it was refused. Undefined if its credentials are unknown. */
-  caller: string | undefined = ANONYMOUS.name;
+  caller: string | undefined;
   /** For the audit log: the validated change to the cluster or to a bucket's properties. */
   change: object | undefined;
   /** Set once a batch has run, or a transaction or snapshot has been parsed. */
@@ -118,9 +118,14 @@ export class HttpRequest {
       earlier === undefined
         ? this.exchange
         : { headers: this.exchange.headers, readBody: (onChunk, onEnd) => onEnd(onChunk(earlier)) };
-    const bytes = await this.bodyReader.read(source, bytesMax, this.share, options);
-    this.read = { bytes, prefixBytes: options.prefix?.length ?? 0 };
-    return bytes;
+    try {
+      const bytes = await this.bodyReader.read(source, bytesMax, this.share, options);
+      this.read = { bytes, prefixBytes: options.prefix?.length ?? 0 };
+      return bytes;
+    } finally {
+      // A middleware can read after `end`, which will not run again.
+      if (this.served !== undefined) this.share.release();
+    }
   }
 
   /** The size of the body. Of one that was not read, a client can claim any size, so that is limited. */
