@@ -200,7 +200,7 @@ export const DASHBOARDS: Readonly<Record<string, Dashboard>> = {
       },
       {
         title: 'Slow nodes',
-        description: 'The share of the coordinators that send requests around a node.',
+        description: 'The share of the coordinators that call a node slow.',
         unit: 'percentunit',
         lines: { '{{circlet_node}}': `avg by (circlet_node) (${series('circlet_replica_slow')})` },
       },

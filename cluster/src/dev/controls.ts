@@ -35,7 +35,7 @@ export class DevControls {
         state,
         membership: cluster.ring?.member(name)?.state ?? 'none',
         isUsable: cluster.node(name).reachable && cluster.node(name).lastReport?.ready === true,
-        isAvoided: cluster.node(name).slow !== undefined,
+        isCalledSlow: cluster.node(name).slow !== undefined,
         hints,
         copies: copiesOf(name, holdings, all, cluster),
       })),

@@ -111,7 +111,7 @@ describe.skipIf(NO_CHROMIUM)('the page "Break it"', () => {
     await press(page, 'Write a stream of keys');
     await expect.poll(squares(page, 'up to date, '), PATIENCE).toBeGreaterThan(60);
     await replica(page, 'storage-1').getByRole('button', { name: 'Slow down' }).click();
-    await replica(page, 'storage-1').getByText('slow, avoided').waitFor();
+    await replica(page, 'storage-1').getByText('slow, noticed').waitFor();
     await page.getByText(/last read and write took \d\d? ms/).waitFor();
     await expectToFit(page, 'break-it-slow');
     await visit(page, 'Overview');

@@ -107,11 +107,12 @@ export function ReplicaCard({ replica, onSet }: ReplicaCardProps): VNode {
 }
 
 function Status({
-  replica: { state, membership, isUsable, isAvoided },
+  replica: { state, membership, isUsable, isCalledSlow },
 }: {
   readonly replica: DevReplica;
 }): VNode {
-  if (state === 'slow') return <Badge tone="warn">slow, {isAvoided ? 'avoided' : 'not noticed yet'}</Badge>;
+  if (state === 'slow')
+    return <Badge tone="warn">slow, {isCalledSlow ? 'noticed' : 'not noticed yet'}</Badge>;
   if (state !== 'running')
     return (
       <Badge tone="bad">

@@ -1478,7 +1478,7 @@ data:
           "id": 2,
           "type": "timeseries",
           "title": "Slow nodes",
-          "description": "The share of the coordinators that send requests around a node.",
+          "description": "The share of the coordinators that call a node slow.",
           "datasource": {
             "type": "prometheus",
             "uid": "$source"

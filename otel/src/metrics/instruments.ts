@@ -167,8 +167,7 @@ export const INSTRUMENTS = {
   'circlet.replica.slow': {
     kind: 'gauge',
     unit: '1',
-    description:
-      '1 while this coordinator sends requests around a storage node, because it is far slower than the others.',
+    description: '1 while this coordinator finds a storage node far slower than others.',
     attributes: { 'circlet.node': 'a storage node' },
     worry: 'It stays 1. Check the node’s disk, CPU and network.',
     of: 'coordinators',

@@ -184,7 +184,7 @@ export const nodesSchema = z
           .object({ replyMs: z.int(), othersMs: z.int() })
           .optional()
           .describe(
-            'Present while the node is so much slower than the others that this coordinator sends requests around it: the longest recent wait for its reply, and the time within which a typical node nearly always replies.',
+            'Present while this coordinator finds the node far slower than others: the longest recent wait for its reply, and the time within which those others nearly always reply.',
           ),
         backlog: z
           .int()

@@ -27,7 +27,7 @@ export interface DevReplica {
   /** Whether the coordinator sends it requests. This lags behind `state`. */
   readonly isUsable: boolean;
   /** Whether the coordinator sends requests around it. */
-  readonly isAvoided: boolean;
+  readonly isCalledSlow: boolean;
   /** The hints that it holds, of all buckets. */
   readonly hints: readonly { readonly target: string; readonly keys: number }[];
   /** By demo key. A key that the replica neither owns nor stores is left out. */

@@ -1,5 +1,5 @@
 export const SLOW_NODE_ADVICE =
-  'Requests go around it. Check its disk, CPU and network ("A slow node" in docs/operations/troubleshooting.md).';
+  'Requests go around it if enough other nodes are fast. Check its disk, CPU and network ("A slow node" in docs/operations/troubleshooting.md).';
 
 /** Words the field `slow` of a node, for the command and the console. */
 export function slownessOf(

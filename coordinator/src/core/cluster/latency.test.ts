@@ -30,10 +30,28 @@ describe('node latencies', () => {
     expect(latencies.quantile(0.999, 0)).toBe(1);
   });
 
-  it('cached latency quantiles are refreshed once 64 new samples have arrived', () => {
+  it('cached latency quantiles are refreshed once a quarter of the samples are new', () => {
     const latencies = after(...Array.from({ length: 100 }, () => 1));
     expect(latencies.quantile(0.5, 0)).toBe(1);
-    for (let i = 0; i < 200; i++) latencies.add(50);
-    expect(latencies.quantile(0.5, 0)).toBe(50);
+    for (let i = 0; i < 25; i++) latencies.add(50);
+    expect(latencies.quantile(0.9, 0)).toBe(50);
+  });
+
+  it('a latency sample outlives one aging, and leaves at the second', () => {
+    const latencies = after(...upTo(100));
+    latencies.age();
+    for (let i = 0; i < 20; i++) latencies.add(1);
+    expect(latencies.quantile(1, 0)).toBe(100);
+    latencies.age();
+    expect(latencies.quantile(1, 0)).toBe(1);
+  });
+
+  it('a node that is no longer asked keeps its last 16 latencies, which are not recent', () => {
+    const latencies = after(...upTo(260));
+    latencies.age();
+    expect(latencies.isRecent).toBe(true);
+    latencies.age();
+    expect(latencies.isRecent).toBe(false);
+    expect([0, 1].map((q) => latencies.quantile(q, 0))).toEqual([245, 260]);
   });
 });

@@ -1,3 +1,4 @@
+import { AGING_MS } from './latency.ts';
 import type { NodeView } from './node-view.ts';
 import { LOST_AFTER_MS, type WindowKind } from './node-window.ts';
 import type { Owed } from './pace.ts';
@@ -5,9 +6,7 @@ import type { Owed } from './pace.ts';
 /** The shortest wait after which a reply is late, and the interval between two judgements. */
 export const PATIENCE_MS_MIN = 10;
 /** With less patience, the nodes of a saturated cluster take keys from each other. */
-const PATIENCE_P99S = 3;
-/** A longer p99 comes from one stall, whose replies would blind the verdict until newer ones have replaced them. */
-const P99_P90S_MAX = 5;
+export const PATIENCE_P99S = 3;
 const HUNG_MS = 300;
 /** So many rows of joint commits are no queue. Beyond that, a few of them may take as long as a usual request. */
 const JOINT_ROWS = { free: 8, perRequest: 2 };
@@ -29,6 +28,8 @@ export class SlowNodes {
   /** Returns the nodes that need a heartbeat, because the verdict on another depends on whether they answer. */
   judge(members: readonly NodeView[], owed: readonly Owed[], nowMs: number): readonly NodeView[] {
     const sinceMs = nowMs - this.judgedMs;
+    if (Math.floor(nowMs / AGING_MS) > Math.floor(this.judgedMs / AGING_MS))
+      for (const { reads, writes, lists } of members) for (const each of [reads, writes, lists]) each.age();
     this.judgedMs = nowMs;
     const usable = members.filter((view) => view.isUsable(nowMs));
     const debts = debtsOf(usable, owed, nowMs);
@@ -101,11 +102,7 @@ function markLate(
 
 /** A node's own latencies would not do: one that has become slow would postpone the verdict on itself. */
 function typicalP99Ms(views: readonly NodeView[], work: WindowKind): number {
-  const all = views
-    .map((view) => view.latenciesOf(work))
-    .map((recent) =>
-      Math.min(recent.quantile(0.99, Infinity), P99_P90S_MAX * recent.quantile(0.9, Infinity)),
-    );
+  const all = views.map((view) => view.latenciesOf(work).usualP99Ms);
   return medianOf(all.filter(Number.isFinite)) ?? Infinity;
 }
 

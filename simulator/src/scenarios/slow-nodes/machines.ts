@@ -47,6 +47,11 @@ export class Machines extends Story {
   slowNodes(via = 'p'): readonly string[] {
     return this.world.storage.filter((name) => this.world.coordinator(via).node(name).isSlow);
   }
+
+  /** The nodes that a coordinator calls slow to operators. */
+  namedNodes(via = 'p'): readonly string[] {
+    return this.world.storage.filter((name) => this.world.coordinator(via).statusOf(name).slow !== undefined);
+  }
 }
 
 /** Begins at once, and lasts. `cpuShare` is the part of a core that the node has needed so far. */

@@ -5,8 +5,8 @@ import { KINDS, MixedLoad } from './mixed-load.ts';
 const LOAD = 0.4;
 const KEYS_PER_NODE = 40;
 /**
- * Creating the keys saturates the disks. A coordinator takes a node's last 256 replies for its usual speed, so the fault
- * begins only when that many have followed.
+ * Creating the keys saturates the disks. A coordinator takes up to 256 of a node's last replies for its usual speed, so the
+ * fault begins only when that many have followed.
  */
 const STEADY_MS = 4_000;
 
