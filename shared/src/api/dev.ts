@@ -26,7 +26,7 @@ export interface DevReplica {
   readonly membership: 'none' | 'joining' | 'active' | 'leaving' | 'refilling';
   /** Whether the coordinator sends it requests. This lags behind `state`. */
   readonly isUsable: boolean;
-  /** Whether the coordinator sends requests around it. */
+  /** Whether the coordinator has found it slow. */
   readonly isCalledSlow: boolean;
   /** The hints that it holds, of all buckets. */
   readonly hints: readonly { readonly target: string; readonly keys: number }[];

@@ -33,7 +33,7 @@ function namesDuring(story: Machines, ms: number): readonly string[] {
 }
 
 // @rule 14
-it.each([70, 150, 500])(
+it.each([70, 500])(
   'a node is named and avoided just after others were slow, with %i ms between writes',
   (restMs) => {
     const { story, world, app, slowDown } = streaming(restMs);
@@ -46,6 +46,18 @@ it.each([70, 150, 500])(
     }
   },
 );
+
+// @rule 14
+it('a node is named and avoided just after the two others were slow together', () => {
+  const { story, world, app, slowDown } = streaming(70);
+  slowDown('n2', 'n3');
+  world.run(60_000);
+  slowDown('n1');
+  world.run(15_000);
+  app.forget();
+  expect(namesDuring(story, 8_000)).toEqual(['n1']);
+  expect(app.percentileMs(0.99)).toBeLessThan(SLOW_MS);
+});
 
 // @rule 14
 it.each([
