@@ -21,6 +21,9 @@ const REQUEST_BYTES = 2_048;
 const STRING_BYTES = 32;
 const CHUNK_BYTES = 256;
 
+/** What a callback of the HTTP parser returns to stop it. */
+const PARSE_ERROR = -1;
+
 export interface PipelineOptions {
   /** Begins a request. The next one of its connection begins when the response has been sent. */
   readonly serve: (incoming: IncomingMessage, outgoing: ServerResponse) => void;
@@ -67,10 +70,10 @@ export class Pipelines {
   /** The listener for a server's `request` event. */
   readonly add = (incoming: IncomingMessage, outgoing: ServerResponse): void => {
     const { socket } = incoming;
-    // After `Connection: close`, no response could tell the client what the request did.
-    if (!socket.writable) return;
+    if (socket.destroyed) return;
     const pipeline = this.bySocket.get(socket) ?? this.track(socket);
-    if (pipeline.current === undefined) this.begin(pipeline, incoming, outgoing);
+    // After `Connection: close`, no response could tell the client what the request did, so it waits for the end.
+    if (pipeline.current === undefined && socket.writable) this.begin(pipeline, incoming, outgoing);
     else if (1 + pipeline.waiting.length < this.bounds.requestsMax) this.hold(pipeline, incoming, outgoing);
     else this.drop(pipeline);
   };
@@ -144,6 +147,9 @@ export class Pipelines {
   private drop({ socket }: Pipeline): void {
     if (socket.destroyed) return;
     socket.destroy();
+    // Deno would parse the rest of what it has read, and keep a thousand more requests until the socket has closed.
+    const { parser } = socket as { parser?: { onIncoming: () => number } };
+    if ('deno' in process.versions && parser) parser.onIncoming = () => PARSE_ERROR;
     this.options.onDropped?.();
   }
 }

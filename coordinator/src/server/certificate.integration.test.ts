@@ -1,5 +1,5 @@
 import { once } from 'node:events';
-import { X509Certificate } from 'node:crypto';
+import { generateKeyPairSync, X509Certificate } from 'node:crypto';
 import { writeFileSync } from 'node:fs';
 import { connect } from 'node:tls';
 import { selfSigned } from '@circlet/shared/testing/certificate.ts';
@@ -42,4 +42,27 @@ it('a listener serves a renewed certificate once its key has arrived too, and ke
   ]);
   open.socket.write('GET /healthz/live HTTP/1.1\r\nHost: x\r\n\r\n');
   expect(String(await once(open.socket, 'data'))).toContain('200 OK');
+});
+
+it('a key of another algorithm is refused, although TLS would accept it and fail every handshake', () => {
+  const { certFile, keyFile } = selfSigned(temporaryFolder());
+  writeFileSync(keyFile, generateKeyPairSync('ed25519').privateKey.export({ type: 'pkcs8', format: 'pem' }));
+  expect(() => new Certificate(certFile, keyFile, () => undefined)).toThrow('not that of the certificate');
+});
+
+it('the expiry stays that of the old certificate if a listener cannot take the new one', () => {
+  const [old, renewed] = [selfSigned(temporaryFolder(), 5), selfSigned(temporaryFolder(), 365)];
+  const { options, log } = testApp();
+  vi.useFakeTimers({ toFake: ['setInterval'] });
+  onTestFinished(() => void vi.useRealTimers());
+  const tls = new Certificate(old.certFile, old.keyFile, options.log);
+  const served = tls.expiries;
+  tls.onChange(() => {
+    throw new Error('unsupported');
+  });
+  writeFileSync(old.certFile, renewed.cert);
+  writeFileSync(old.keyFile, renewed.key);
+  vi.advanceTimersByTime(2_000);
+  expect(log).toMatchObject([{ event: 'certificate_unusable' }]);
+  expect(tls.expiries).toEqual(served);
 });
