@@ -14,6 +14,7 @@ import {
   type Sibling,
   type WriteId,
 } from '@circlet/shared/causality/key-state.ts';
+import { crc32 } from '@circlet/shared/hash/crc32.ts';
 import { sipKey } from '@circlet/shared/hash/siphash.ts';
 import type { Lead } from '@circlet/shared/protocol/coordinator-node/replica.ts';
 import {
@@ -44,8 +45,8 @@ export function writeIdOf(n: number): WriteId {
 }
 
 export function copyOf(n: number, more: Partial<Copy> = {}): Copy {
-  const body = new Uint8Array(n % 5).fill(n);
-  return { writeId: writeIdOf(n), deleted: false, writtenAtMs: 1000 + n, check: n, body, ...more };
+  const { body = new Uint8Array(n % 5).fill(n) } = more;
+  return { writeId: writeIdOf(n), deleted: false, writtenAtMs: 1000 + n, check: crc32(body), body, ...more };
 }
 
 export function leadOf(copy: Copy, context: Context = emptyContext, more: Partial<Lead> = {}): Lead {

@@ -5,6 +5,7 @@ import type { Prng } from '@circlet/shared/prng.ts';
 import type { Address } from '@circlet/shared/host/machine.ts';
 import { FrameBuilder, readHeader } from '@circlet/shared/protocol/frame.ts';
 import { subjectOf } from '@circlet/shared/protocol/subjects.ts';
+import { contentOf, withChecksum } from '../../shared/testing/frames.ts';
 import { mutate } from './mutate.ts';
 
 const SAMPLES_MAX = 2_000;
@@ -41,14 +42,16 @@ export class FrameFuzzer {
     if (sample === undefined || other === undefined) return undefined;
     const reader = new Reader(sample.bytes);
     const header = readHeader(reader);
-    const messages = sample.bytes.subarray(sample.bytes.length - reader.left);
+    const messages = contentOf(sample.bytes).subarray(reader.offset);
     const number = this.sentCount++;
     const bootNumber = Math.floor(number / FRAMES_PER_BOOT);
     const boot = BOOT_PREFIX + bootNumber.toString(36).padStart(11 - BOOT_PREFIX.length, '0');
     const builder = new FrameBuilder();
     builder.begin({ ...header, boot, toBoot: undefined, number });
-    const head = number % 16 === 0 ? mutate(builder.finish(), other.bytes, this.prng) : builder.finish();
-    const frame = Buffer.concat([head, mutate(messages, other.bytes, this.prng)]);
+    const sound = contentOf(builder.finish());
+    const head = number % 16 === 0 ? mutate(sound, other.bytes, this.prng) : sound;
+    // With a wrong checksum, no frame would reach a handler.
+    const frame = withChecksum(head, mutate(messages, other.bytes, this.prng));
     this.sentFrames.add(frame);
     this.transport.send(sample.subject, frame, 0);
     return frame;

@@ -1,16 +1,10 @@
-import { DecodeError, Reader } from '../codec/bytes.ts';
-import { type FrameHeader, readHeader, readMessages } from '../protocol/frame.ts';
-import type { Message } from '../protocol/message.ts';
+import { DecodeError } from '../codec/bytes.ts';
+import { decodeFrame, type Frame, type FrameHeader } from '../protocol/frame.ts';
 import { type Channel, mayPublishOn } from '../protocol/subjects.ts';
 import type { LogEvent } from './machine.ts';
 import type { Identity } from './outbox.ts';
 import type { Clock } from './ports.ts';
 import { ReplayWindow } from './replay-window.ts';
-
-interface Frame {
-  readonly header: FrameHeader;
-  readonly messages: readonly Message[];
-}
 
 /** Decodes frames, and keeps out those that are damaged, duplicates or not meant for this process. */
 export class FrameGate {
@@ -25,8 +19,9 @@ export class FrameGate {
 
   open(bytes: Uint8Array, channel: Channel | undefined, self: Identity): Frame | undefined {
     try {
-      const reader = new Reader(bytes);
-      const header = readHeader(reader);
+      // Nothing in a frame counts before it is verified. A damaged number would make the sender's next frames look old.
+      const frame = decodeFrame(bytes);
+      const { header, messages } = frame;
       if (header.cluster !== self.clusterMark) return this.refuse('wrong_cluster', header);
       // One role's credential must not be able to impersonate the other role.
       if (channel !== undefined && !mayPublishOn(header.role, channel))
@@ -38,10 +33,9 @@ export class FrameGate {
       const { monoMs } = this.clock.now();
       if (this.replayWindow.isFull(header.boot, monoMs)) return this.refuse('too_many_senders', header);
       if (!this.replayWindow.isFirst(header.boot, header.number, monoMs)) return undefined;
-      const messages = readMessages(reader);
       if (channel === 'discover' && messages.some(({ kind }) => kind !== 'topologyRequest'))
         return this.refuse('wrong_conversation', header);
-      return { header, messages };
+      return frame;
     } catch (error) {
       if (!(error instanceof DecodeError)) throw error;
       return this.refuse(error.message);

@@ -1,5 +1,7 @@
 import * as fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
+import { contentOf, withChecksum } from '../../testing/frames.ts';
+import { CHECKSUM_BYTES } from '../protocol/frame-checksum.ts';
 import { FRAME_BYTES_MAX } from '../protocol/limits.ts';
 import type { Message } from '../protocol/message.ts';
 import {
@@ -369,7 +371,7 @@ describe('a full inbox', () => {
   ] as const)('a burst of $kind takes at most half of the inbox, so a read is still served', (fields) => {
     const rig = new Rig().started();
     const message = { vnode: 0, level: 1, index: 0, full: false, ...fields };
-    for (let i = 0; i < 5; i++) rig.arrive(...Array.from({ length: 4096 }, () => message));
+    for (let i = 0; i < 5; i++) rig.arrive(...Array.from({ length: 4000 }, () => message));
     rig.arrive(read(1));
     rig.settle();
     expect(rig.log.filter((line) => line === 'handle read')).toHaveLength(1);
@@ -380,7 +382,7 @@ describe('a full inbox', () => {
   it('a request for rows, which a refill or a repair may wait for, outlasts a burst of a Merkle descent', () => {
     const rig = new Rig().started();
     const descent = { kind: 'treeRows', vnode: 0, level: 1, index: 0, full: false, rows: [] } as const;
-    rig.arrive(...Array.from({ length: 4096 }, () => descent));
+    for (let i = 0; i < 2; i++) rig.arrive(...Array.from({ length: 2048 }, () => descent));
     rig.arrive(descent, { kind: 'rowsRequest', id: 1, prefixes: [1] });
     rig.settle();
     expect(rig.events()).toEqual(['repair_shed']);
@@ -389,7 +391,7 @@ describe('a full inbox', () => {
 
   it('the inbox has a hard limit for all other messages too', () => {
     const rig = new Rig().started();
-    for (let i = 0; i < 5; i++) rig.arrive(...Array.from({ length: 4096 }, (_, id) => heartbeat(id)));
+    for (let i = 0; i < 5; i++) rig.arrive(...Array.from({ length: 4000 }, (_, id) => heartbeat(id)));
     rig.settle();
     expect(rig.log.filter((line) => line === 'handle heartbeat')).toHaveLength(16_384);
     expect(rig.events()).toContain('bad_frame');
@@ -575,8 +577,9 @@ describe('foreign and malformed frames', () => {
       { reason: 'unknown protocol version' },
     ],
     ['empty', new Uint8Array(0), { reason: 'truncated' }],
-    ['cut short', good.subarray(0, good.length - 1), { reason: 'truncated' }],
-    ['with trailing bytes', Uint8Array.of(...good, 7), { reason: 'truncated' }],
+    ['cut short', good.subarray(0, -10), { reason: 'truncated' }],
+    ['with trailing bytes', Uint8Array.of(...good, 7), { reason: 'checksum mismatch' }],
+    ['with a flipped bit', good.with(-10, (good.at(-10) as number) ^ 1), { reason: 'checksum mismatch' }],
     ['above the size limit', new Uint8Array(2_000_000), { reason: 'frame too large' }],
   ])('a bad frame (%s) is counted and none of its messages is handled', (_, bytes, fields) => {
     const rig = new Rig().started();
@@ -584,8 +587,8 @@ describe('foreign and malformed frames', () => {
     rig.settle();
     expect(rig.logEvents).toEqual([{ level: 'warn', event: 'bad_frame', fields }]);
     expect(rig.log).toEqual(['log bad_frame']);
-    // If the header was readable, its frame number is used up, but the next one is not.
-    rig.bus.frame(frameOf({ ...PEER, number: 1 }, read(1), heartbeat(2)));
+    // A bad frame does not use up its number.
+    rig.bus.frame(good);
     rig.settle();
     expect(rig.log).toContain('handle read');
   });
@@ -598,17 +601,18 @@ describe('foreign and malformed frames', () => {
       [14, 5, 0, 0, 0, 0xff, 0xff, 0xff, 0xff, 0x0f],
       [8, 0xff, 0xff, 0xff, 0xff],
     ];
-    evil.forEach((body, number) => rig.bus.frame(Uint8Array.of(...frameOf({ ...PEER, number }), ...body)));
+    evil.forEach((body, number) =>
+      rig.bus.frame(withChecksum(contentOf(frameOf({ ...PEER, number })), Uint8Array.from(body))),
+    );
     rig.settle();
     expect(rig.events()).toEqual(['bad_frame', 'bad_frame', 'bad_frame', 'bad_frame']);
   });
 
   it('unknown messages in a frame are skipped and the others are handled', () => {
     const rig = new Rig().started();
-    const head = frameOf(PEER);
-    rig.bus.frame(
-      Uint8Array.of(...head, 250, 2, 0, 0, 0, 1, 2, ...frameOf(PEER, heartbeat(5)).subarray(head.length)),
-    );
+    const head = contentOf(frameOf(PEER));
+    const message = contentOf(frameOf(PEER, heartbeat(5))).subarray(head.length);
+    rig.bus.frame(withChecksum(head, Uint8Array.of(250, 2, 0, 0, 0, 1, 2), message));
     rig.settle();
     expect(rig.log).toEqual(['begin', 'handle heartbeat', 'commit']);
   });
@@ -765,10 +769,14 @@ describe('duplicate frames (rule 14)', () => {
     expect(rig.log).toEqual([]);
   });
 
-  it('duplicates of an unreadable frame are counted once', () => {
+  it("a damaged frame number does not make its sender's next frames look like duplicates", () => {
     const rig = new Rig().started();
-    for (let i = 0; i < 3; i++) rig.bus.frame(frame.subarray(0, -1));
-    expect(rig.events()).toEqual(['bad_frame']);
+    const checksum = frameOf({ ...PEER, number: 2 ** 15 }, read(1)).subarray(-CHECKSUM_BYTES);
+    const damaged = contentOf(frameOf({ ...PEER, number: 2 ** 15 + 2 ** 20 }, read(1)));
+    rig.bus.frame(Uint8Array.of(...damaged, ...checksum));
+    rig.bus.frame(frameOf({ ...PEER, number: 2 ** 15 + 1 }, read(2)));
+    rig.settle();
+    expect(rig.log).toEqual(['log bad_frame', 'begin', 'handle read', 'commit']);
   });
 
   // A new process has no replay window. The request is for the previous boot, so the machine refuses it.

@@ -127,7 +127,7 @@ describe('full frames', () => {
     const { box, frames } = outbox();
     for (let id = 0; id < FRAME_MESSAGES_MAX + 1; id++) box.add(toP, heartbeat(id));
     box.flush();
-    expect(frames.map(({ messages }) => messages.length)).toEqual([FRAME_MESSAGES_MAX, 1]);
+    expect(frames.map(({ messages }) => messages.length)).toEqual([FRAME_MESSAGES_MAX - 1, 2]);
   });
 
   it('an unencodable message leaves the open frame intact', () => {

@@ -119,7 +119,7 @@ export class Outbox {
   private dispatch({ number, to, builder, ids }: OpenFrame): void {
     if (builder.isEmpty) return;
     this.recent[number % RECENT_FRAMES] = { number, to, ids };
-    const frame = this.transport.copiesFrames === true ? builder.view() : builder.finish();
+    const frame = this.transport.copiesFrames === true ? builder.finishBriefly() : builder.finish();
     this.traffic.addFrame(to, frame.length, 'sent');
     this.transport.send(subjectOf(this.identity.cluster, this.identity.role, to), frame, number);
   }

@@ -1,5 +1,5 @@
 /**
- * Remembers which frames have been seen, so that duplicates are dropped unread. A duplicated lead request
+ * Remembers which frames have been seen, so that duplicates are dropped. A duplicated lead request
  * must not mint a second dot, and a refused one must not run after its client received the outcome "none"
  * (rule 14). The response to the first copy stands.
  *

@@ -1,10 +1,10 @@
 import { randomBytes } from 'node:crypto';
 import type { NatsConnection } from '@nats-io/transport-node';
-import { DecodeError, Reader } from '../codec/bytes.ts';
+import { DecodeError } from '../codec/bytes.ts';
 import type { SipKey } from '../hash/siphash.ts';
 import { EVERY_STORAGE, type Role } from '../host/machine.ts';
 import type { Identity } from '../host/outbox.ts';
-import { FrameBuilder, readHeader } from '../protocol/frame.ts';
+import { decodeFrame, FrameBuilder } from '../protocol/frame.ts';
 import { scoutName } from '../protocol/coordinator-node/heartbeat.ts';
 import type { Message } from '../protocol/message.ts';
 import { subjectOf, undeliveredPrefix } from '../protocol/subjects.ts';
@@ -104,7 +104,7 @@ export class RollCall {
   /** Returns undefined unless a storage node of this cluster sent the frame. */
   private senderOf(frame: Uint8Array): string | undefined {
     try {
-      const { cluster, role, name } = readHeader(new Reader(frame));
+      const { cluster, role, name } = decodeFrame(frame).header;
       return cluster === this.identity.clusterMark && role === 'storage' ? name : undefined;
     } catch (error) {
       if (error instanceof DecodeError) return undefined;

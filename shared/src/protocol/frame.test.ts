@@ -3,8 +3,10 @@ import { describe, expect, it } from 'vitest';
 import { must } from '../assert.ts';
 import { DecodeError, Reader } from '../codec/bytes.ts';
 import { bitFlips, truncations, readOrRefusal } from '../../testing/corruption.ts';
+import { contentOf, withChecksum } from '../../testing/frames.ts';
 import { NO_TOPOLOGY } from '../ring/topology.ts';
 import { addressOf, decodeFrame, FrameBuilder, type FrameHeader, readHeader } from './frame.ts';
+import { CHECKSUM_BYTES, CHECKSUM_TAG } from './frame-checksum.ts';
 import { BODY_BYTES_MAX, CONTEXT_BYTES_MAX, FRAME_BYTES_MAX, FRAME_MESSAGES_MAX } from './limits.ts';
 import { type Message, MESSAGE_SCHEMAS, type MessageKind, schemaByTag, schemaOf } from './message.ts';
 import { anyHeader, anyKinds, anyMessage, withoutTail } from '../../testing/messages.ts';
@@ -22,11 +24,12 @@ const HEADER: FrameHeader = {
   topology: NO_TOPOLOGY,
 };
 
+/** Without the checksum, so that a test can cut and extend it. */
 function frameOf(header: FrameHeader, ...messages: readonly Message[]): Uint8Array {
   const builder = new FrameBuilder();
   builder.begin(header);
   for (const message of messages) must(builder.add(message) || undefined, 'the frame has room');
-  return builder.finish();
+  return contentOf(builder.finish());
 }
 
 const HEAD = frameOf(HEADER);
@@ -34,8 +37,7 @@ const heartbeat = (id: number): Message => ({ kind: 'heartbeat', id, sentMs: 300
 /** A tag, a length and an arbitrary body. */
 const raw = (tag: number, body: readonly number[] | Uint8Array, length = body.length) =>
   Uint8Array.of(tag, length, length >>> 8, length >>> 16, length >>> 24, ...body);
-const after = (...parts: readonly Uint8Array[]) =>
-  Uint8Array.of(...HEAD, ...parts.flatMap((part) => [...part]));
+const after = (...parts: readonly Uint8Array[]) => withChecksum(HEAD, ...parts);
 const bodyOf = (message: Message) => frameOf(HEADER, message).subarray(HEAD.length + 5);
 const kinds = Object.keys(anyKinds) as MessageKind[];
 const samples = await Promise.all(
@@ -46,7 +48,7 @@ describe('frames', () => {
   it.each(kinds)('any %s message survives a frame', async (kind) => {
     await fc.assert(
       fc.property(anyHeader, anyKinds[kind], (header, message) => {
-        const frame = decodeFrame(frameOf(header, message));
+        const frame = decodeFrame(withChecksum(frameOf(header, message)));
         expect(frame).toEqual({ header, messages: [message] });
       }),
       { numRuns: 150 },
@@ -128,12 +130,12 @@ describe('frames with excess content', () => {
   );
 
   const fieldTags = new Set(MESSAGE_SCHEMAS.flatMap(({ tail }) => tail.map(({ tag }) => tag)));
-  const unknown = Array.from({ length: 256 }, (_, tag) => tag).filter(
+  const unknown = Array.from({ length: CHECKSUM_TAG }, (_, tag) => tag).filter(
     (tag) => schemaByTag(tag) === undefined && !fieldTags.has(tag),
   );
 
   it("a frame's messages with unknown tags are skipped and the others are read", async () => {
-    expect(unknown.length).toBe(256 - kinds.length - fieldTags.size);
+    expect(unknown.length).toBe(255 - kinds.length - fieldTags.size);
     for (const tag of unknown) {
       const bytes = after(
         raw(tag, [1, 2, 3]),
@@ -214,7 +216,7 @@ describe('tails', () => {
     const builder = new FrameBuilder();
     builder.begin(HEADER);
     builder.add(heartbeat(1));
-    expect(builder.add(stating, builder.size + first.length)).toBe(false);
+    expect(builder.add(stating, builder.size + first.length + CHECKSUM_BYTES)).toBe(false);
     for (let i = 1; i < FRAME_MESSAGES_MAX / 2; i++) builder.add(stating);
     expect(builder.add(stating)).toBe(false);
     expect(decodeFrame(builder.finish()).messages).toHaveLength(FRAME_MESSAGES_MAX / 2);
@@ -233,10 +235,10 @@ describe('frame size', () => {
     requires: [],
     state: new Uint8Array(bytes),
   });
-  const room = FRAME_BYTES_MAX - frameOf(HEADER, merge(100_000)).length + 100_000;
+  const room = FRAME_BYTES_MAX - CHECKSUM_BYTES - frameOf(HEADER, merge(100_000)).length + 100_000;
 
   it('the frame size limit is exact for both writing and reading', () => {
-    const largest = frameOf(HEADER, merge(room));
+    const largest = withChecksum(frameOf(HEADER, merge(room)));
     expect(largest).toHaveLength(FRAME_BYTES_MAX);
     expect(decodeFrame(largest).messages).toHaveLength(1);
     const builder = new FrameBuilder();
@@ -275,16 +277,14 @@ describe('frame size', () => {
     expect(() => frameOf(HEADER, more)).toThrow(RangeError);
   });
 
-  it('a frame holds at most 4096 messages, for both writing and reading', () => {
+  it('a frame is written with at most 4095 messages and its checksum, and read with at most 4096', () => {
     const builder = new FrameBuilder();
     builder.begin(HEADER);
-    for (let i = 0; i < FRAME_MESSAGES_MAX; i++) expect(builder.add(heartbeat(i))).toBe(true);
+    for (let i = 1; i < FRAME_MESSAGES_MAX; i++) expect(builder.add(heartbeat(i))).toBe(true);
     expect(builder.add(heartbeat(0))).toBe(false);
-    const full = builder.finish();
-    expect(decodeFrame(full).messages).toHaveLength(FRAME_MESSAGES_MAX);
-    expect(() => decodeFrame(Uint8Array.of(...full, ...raw(8, bodyOf(heartbeat(0)))))).toThrow(
-      'too many messages',
-    );
+    const [full, more] = [contentOf(builder.finish()), raw(8, bodyOf(heartbeat(0)))];
+    expect(decodeFrame(withChecksum(full, more)).messages).toHaveLength(FRAME_MESSAGES_MAX);
+    expect(() => decodeFrame(withChecksum(full, more, more))).toThrow('too many messages');
   });
 
   it('a frame builder starts empty for each frame', () => {
@@ -348,7 +348,7 @@ describe('arbitrary bytes', () => {
   const behindATag = fc
     .tuple(fc.constantFrom(...kinds), fc.uint8Array({ maxLength: 120 }), fc.boolean())
     .map(([kind, body, isWhole]) =>
-      after(raw(schemaOf(kind).tag, body, isWhole ? body.length : body.length * 7)),
+      contentOf(after(raw(schemaOf(kind).tag, body, isWhole ? body.length : body.length * 7))),
     );
   const inputs = fc.oneof(fc.uint8Array({ maxLength: 200 }), damaged, behindATag);
 

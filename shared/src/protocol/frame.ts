@@ -1,8 +1,15 @@
-import { DecodeError, Reader, Writer } from '../codec/bytes.ts';
+import { DecodeError, type Reader, Writer } from '../codec/bytes.ts';
 import { bootId, nodeName } from '../causality/dot.ts';
 import { id, optional, type Schema, struct, u8, varint, word } from '../codec/schema.ts';
 import type { Address, Role } from '../host/machine.ts';
 import { topologyDigest } from '../ring/topology.ts';
+import {
+  CHECKSUM_BYTES,
+  CHECKSUM_TAG,
+  checksumMismatch,
+  withoutChecksum,
+  writeChecksum,
+} from './frame-checksum.ts';
 import { FRAME_BYTES_MAX, FRAME_MESSAGES_MAX } from './limits.ts';
 import {
   type Message,
@@ -16,10 +23,10 @@ import { FIRST_FIELD_TAG } from './tail.ts';
 import { PROTOCOL_VERSION } from './version.ts';
 
 /**
- * A frame is the payload of one NATS message: a header, which is checked first, then all messages that one
- * commit group produced for one receiver.
+ * A frame is the payload of one NATS message: a header, all messages that one commit group produced for one
+ * receiver, and a checksum (`frame-checksum.ts`).
  *
- *     version  cluster  sender (role, name, boot)  receiver's boot?  number  epoch  topology digest   (tag length body)*
+ *     version  cluster  sender (role, name, boot)  receiver's boot?  number  epoch  topology digest   (tag length body)*  checksum
  *
  * A body is a message, or a field of a message's tail (`tail.ts`).
  */
@@ -100,7 +107,8 @@ export class FrameBuilder {
       writer.truncate(start);
       throw error;
     }
-    if (writer.size > frameBytesMax || count > FRAME_MESSAGES_MAX) {
+    // The checksum takes room too, and the place of one field.
+    if (writer.size + CHECKSUM_BYTES > frameBytesMax || count + 1 > FRAME_MESSAGES_MAX) {
       writer.truncate(start);
       if (start === this.headerBytes) throw new RangeError(`a ${message.kind} message larger than a frame`);
       return false;
@@ -109,12 +117,15 @@ export class FrameBuilder {
     return true;
   }
 
+  /** Ends the frame with its checksum, and returns a copy. */
   finish(): Uint8Array {
+    writeChecksum(this.writer);
     return this.writer.finish();
   }
 
-  /** Returns the frame without a copy. It is valid until the next `begin`. */
-  view(): Uint8Array {
+  /** Like `finish`, without the copy. The result is valid until the next `begin`. */
+  finishBriefly(): Uint8Array {
+    writeChecksum(this.writer);
     return this.writer.view();
   }
 }
@@ -156,9 +167,8 @@ function writeHeader(writer: Writer, header: FrameHeader): void {
   fields.topology.write(writer, header.topology);
 }
 
-/** Reads only the header, so that it can be checked before the messages. Throws {@link DecodeError}. */
+/** Reads only the header, and verifies nothing. Throws {@link DecodeError}. */
 export function readHeader(reader: Reader): FrameHeader {
-  if (reader.left > FRAME_BYTES_MAX) throw new DecodeError('frame too large');
   if (reader.u8() !== PROTOCOL_VERSION) throw new DecodeError('unknown protocol version');
   return {
     cluster: fields.cluster.read(reader),
@@ -180,7 +190,7 @@ const AHEAD_TAGS = new Set(TAIL_FIELDS.filter(({ isAhead }) => isAhead).map(({ t
  * Reads the messages after a header. Throws {@link DecodeError} if any is malformed, so that none is used. Skips
  * unknown messages with their tails, unknown fields, and fields whose message is not in the frame.
  */
-export function readMessages(reader: Reader): readonly Message[] {
+function readMessages(reader: Reader): readonly Message[] {
   const messages: Values[] = [];
   /** Of the last message. Undefined if that is unknown. */
   let known: MessageSchema | undefined;
@@ -188,6 +198,7 @@ export function readMessages(reader: Reader): readonly Message[] {
   while (reader.left > 0) {
     if (messages.length === FRAME_MESSAGES_MAX) throw new DecodeError('too many messages');
     const tag = reader.u8();
+    if (tag === CHECKSUM_TAG) throw checksumMismatch();
     const length = reader.u32();
     if (tag >= FIRST_FIELD_TAG || FIELD_TAGS.has(tag)) {
       const body = reader.slice(length);
@@ -214,8 +225,10 @@ function readField({ tail }: MessageSchema, message: Values, tag: number, body: 
   if (field !== undefined) message[field.name] = body.within(body.left, field.schema.read);
 }
 
+/** Throws {@link DecodeError} if the frame is damaged or malformed. */
 export function decodeFrame(bytes: Uint8Array): Frame {
-  const reader = new Reader(bytes);
+  if (bytes.length > FRAME_BYTES_MAX) throw new DecodeError('frame too large');
+  const reader = withoutChecksum(bytes);
   return { header: readHeader(reader), messages: readMessages(reader) };
 }
 

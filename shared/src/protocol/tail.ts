@@ -19,7 +19,7 @@ export interface TailField<T = unknown> {
 
 /**
  * No message has this tag or a higher one, and each message numbers its new fields from here. A few older fields have
- * lower tags, which no message may take.
+ * lower tags, which no message may take. The last tag is that of the frame's checksum.
  */
 export const FIRST_FIELD_TAG = 192;
 

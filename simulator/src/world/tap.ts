@@ -1,5 +1,5 @@
 import { Reader } from '@circlet/shared/codec/bytes.ts';
-import { type FrameHeader, readHeader, readMessages } from '@circlet/shared/protocol/frame.ts';
+import { decodeFrame, type FrameHeader, readHeader } from '@circlet/shared/protocol/frame.ts';
 import { type Message, type MessageKind, schemaByTag } from '@circlet/shared/protocol/message.ts';
 
 /** A frame in flight from one pod to another, decoded on demand. */
@@ -22,7 +22,7 @@ export class Frame {
   }
 
   get messages(): readonly Message[] {
-    return (this.decoded ??= readMessages(new Reader(this.bytes, this.open().bodyAt)));
+    return (this.decoded ??= decodeFrame(this.bytes).messages);
   }
 
   /**

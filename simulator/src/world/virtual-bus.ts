@@ -1,7 +1,7 @@
 import { must } from '@circlet/shared/assert.ts';
 import type { Transport, TransportListener } from '@circlet/shared/host/ports.ts';
 import type { Role } from '@circlet/shared/host/machine.ts';
-import type { Prng } from '@circlet/shared/prng.ts';
+import { Prng } from '@circlet/shared/prng.ts';
 import { PAYLOAD_BYTES_MAX } from '@circlet/shared/protocol/limits.ts';
 import { listenSubjects } from '@circlet/shared/protocol/subjects.ts';
 import { PairMap } from './pair-map.ts';
@@ -21,6 +21,7 @@ interface Endpoint {
 
 /** Random network faults, applied to each frame on its second hop. Probabilities are in [0, 1]. */
 export interface Weather {
+  /** Half of these frames vanish. The others arrive with one bit flipped, and their receiver must drop them. */
   readonly loss: number;
   readonly duplicate: number;
   /** The probability that a frame is delayed by up to `delayMs`, and so reordered. */
@@ -56,6 +57,8 @@ export class VirtualBus {
   archivesFrames = false;
   private readonly time: VirtualTime;
   private readonly prng: Prng;
+  /** Damage has random numbers of its own, so that a run goes on alike whether a frame vanishes or is dropped. */
+  private readonly damage = new Prng(0);
   private readonly cluster: string;
   private readonly endpoints = new Map<string, Endpoint>();
   /** The subscribers of each subject. Most subjects belong to a single pod. */
@@ -254,9 +257,21 @@ export class VirtualBus {
     }
     const { loss, duplicate, delay, delayMs } = this.weather;
     const { prng } = this;
-    if (loss > 0 && prng.next() < loss) return;
+    if (loss > 0 && prng.next() < loss) {
+      if (this.damage.next() < 0.5) this.deliverFlipped(frame, this.damage.u32() % (8 * frame.bytes.length));
+      return;
+    }
     if (duplicate > 0 && prng.next() < duplicate) this.forward(frame, prng.next() * delayMs);
     this.forward(frame, delay > 0 && prng.next() < delay ? prng.next() * delayMs : 0);
+  }
+
+  /** Delivers a frame at once, with this bit flipped. No tap or observer sees it. */
+  deliverFlipped({ to, bytes }: Frame, bit: number): void {
+    const endpoint = this.endpoints.get(to);
+    const damaged = bytes.with(bit >> 3, (bytes[bit >> 3] as number) ^ (1 << (bit & 7)));
+    endpoint?.process.run(() => {
+      if (endpoint.subscribed) endpoint.listener?.frame(damaged);
+    });
   }
 
   /**

@@ -459,6 +459,10 @@ export class World {
     return this.storagePod(id).store.corrupt(table, at);
   }
 
+  damageValue(id: string, table: Table, at: Locator): void {
+    this.storagePod(id).store.damageValue(table, at);
+  }
+
   // ---- processes ----
 
   freeze(id: string): void {

@@ -308,6 +308,16 @@ export class FaultyStore implements Store {
     return true;
   }
 
+  /** Flips the last bit of an entry, which belongs to its last value, and gives the entry a sound checksum. */
+  damageValue(table: Table, at: Locator): void {
+    this.sync();
+    const found = this.engine.get(table, at);
+    assert(found.kind === 'found', 'the entry to damage exists');
+    this.engine.begin();
+    this.engine.put(table, at, found.value.with(-1, (found.value.at(-1) as number) ^ 1));
+    this.engine.commit();
+  }
+
   private fillerOf(table: Table): Filler | undefined {
     return table === 'rows' ? this.event?.filler : undefined;
   }

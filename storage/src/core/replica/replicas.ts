@@ -1,6 +1,6 @@
 import { assert } from '@circlet/shared/assert.ts';
 import { emptyState, type KeyState } from '@circlet/shared/causality/key-state.ts';
-import { decodeState, digestOfEncoded } from '@circlet/shared/causality/state-codec.ts';
+import { decodeIntactState, digestOfEncoded } from '@circlet/shared/causality/state-codec.ts';
 import { DecodeError, latin1 } from '@circlet/shared/codec/bytes.ts';
 import type { SipKey } from '@circlet/shared/hash/siphash.ts';
 import type { Now } from '@circlet/shared/host/machine.ts';
@@ -225,7 +225,7 @@ export class Replicas {
       checkFullKey(entry.key);
       const { at, isWriteReplica } = this.place(entry.key);
       if (!isWriteReplica) throw new DecodeError('a state of a key that this node does not replicate');
-      const state = decodeState(entry.state);
+      const state = decodeIntactState(entry.state);
       // The sender treats an acknowledged digest as proof of delivery, so the digest must match the state.
       if (
         entry.parts === 1 &&
