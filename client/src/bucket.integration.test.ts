@@ -234,6 +234,33 @@ describe('concurrent values', () => {
     await putConcurrently(name, 'k', [3, 9, 4]);
     expect(await circlet.bucket(name).get('k')).toBe(9);
   });
+
+  it.each([
+    [[600, 6_000], 6_000],
+    [[6_000, 600], 6_000],
+    [[600, 0], undefined],
+  ])('siblings with the TTLs %j have the TTL %s once a reconciler merges them', async (ttls, expected) => {
+    const name = await bucketWith({ reconcile: 'max-number', ttlSeconds: 60 });
+    const numbers = circlet.bucket<number>(name);
+    for (const ttlSeconds of ttls) await raw.put(name, 'k', `${ttlSeconds}`, { ttlSeconds });
+    const read = [await numbers.getEntry('k'), ...(await all(numbers.entries()))];
+    await numbers.update('k', (n = 0) => n + 1);
+    for (const entry of [...read, await numbers.getEntry('k')]) {
+      expect(entry?.ttlSeconds).toEqual(expected && expect.closeTo(expected, -3));
+      expect(entry?.expiresAt === undefined).toBe(expected === undefined);
+    }
+  });
+
+  it('an update of a reconciled value keeps long ids, and the metadata of the newest sibling', async () => {
+    const name = await bucketWith({ reconcile: 'json-union' });
+    await raw.put(name, 'k', '[1234567890123456781]', { meta: { by: 'ada' } });
+    await expect.poll(() => Date.now()).toBeGreaterThan(Date.now());
+    await raw.put(name, 'k', '[1234567890123456782]', { meta: { by: 'bob' } });
+    await circlet.bucket<unknown[]>(name).update('k', (ids = []) => [...ids, 3]);
+    const [stored] = (await raw.get(name, 'k')).siblings;
+    expect(new TextDecoder().decode(stored?.value)).toBe('[1234567890123456781,1234567890123456782,3]');
+    expect(stored?.meta).toEqual({ by: 'bob' });
+  });
 });
 
 describe('formats', () => {

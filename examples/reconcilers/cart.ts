@@ -50,7 +50,13 @@ function membersOf(value: unknown): [string, unknown][] {
 }
 
 function highest(known: Counts = { added: 0, removed: 0 }, { added, removed }: Counts): Counts {
-  return { added: Math.max(known.added, added), removed: Math.max(known.removed, removed) };
+  return { added: larger(known.added, added), removed: larger(known.removed, removed) };
+}
+
+/** An integer beyond 2^53 is a `bigint`, which `>` compares exactly and `Math.max` refuses. */
+function larger(known: number, count: number): number {
+  if (typeof count !== 'number' && typeof count !== 'bigint') throw new TypeError('a count is not a number');
+  return count > known ? count : known;
 }
 
 /** Returns the quantity of each item, as a shop would display it. */

@@ -16,7 +16,7 @@ export const samples: Samples = [
   {},
   { name: 'Ada', tags: ['maths'], address: { city: 'London' } },
   { name: 'Ada L.', tags: ['engines', 'maths'], address: { city: 'London', street: "St James's Square" } },
-  { name: null, tags: [], age: 36 },
+  { name: null, tags: [2n ** 63n], age: 36 },
   { tags: 'none', age: '36', address: [{ city: 'London', since: 1835 }] },
 ];
 
@@ -45,11 +45,11 @@ function uniteSets(one: readonly unknown[], other: readonly unknown[]): unknown[
 
 /** Returns canonical JSON: equal values give the same text, whatever the order of their keys. */
 function textOf(value: unknown): string {
-  return JSON.stringify(value, (_, part: unknown) =>
-    kindOf(part) === KINDS.indexOf('object')
-      ? Object.fromEntries(Object.entries(part as Members).toSorted(([a], [b]) => (a < b ? -1 : 1)))
-      : part,
-  );
+  if (typeof value === 'bigint') return `${value}`;
+  if (Array.isArray(value)) return `[${value.map(textOf).join()}]`;
+  if (kindOf(value) !== KINDS.indexOf('object')) return JSON.stringify(value);
+  const members = Object.entries(value as Members).toSorted(([a], [b]) => (a < b ? -1 : 1));
+  return `{${members.map(([key, member]) => `${JSON.stringify(key)}:${textOf(member)}`).join()}}`;
 }
 
 /** The JSON types in ascending order. Of two values of different types, the higher type wins. */
@@ -57,5 +57,7 @@ const KINDS = ['null', 'boolean', 'number', 'string', 'array', 'object'];
 
 function kindOf(value: unknown): number {
   if (value === null) return 0;
+  // An integer beyond 2^53 is a `bigint`.
+  if (typeof value === 'bigint') return KINDS.indexOf('number');
   return KINDS.indexOf(Array.isArray(value) ? 'array' : typeof value);
 }

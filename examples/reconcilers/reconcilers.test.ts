@@ -1,5 +1,6 @@
 import { check } from '@circlet/coordinator/reconcile/check.ts';
 import type { Merge } from '@circlet/coordinator/reconcile/contract.ts';
+import { parseJson } from '@circlet/coordinator/reconcile/long-numbers.ts';
 import { mergeStored, storedSample } from '@circlet/coordinator/reconcile/stored.ts';
 import { describe, expect, it } from 'vitest';
 import * as cart from './cart.ts';
@@ -8,13 +9,15 @@ import * as maxNumber from './max-number.ts';
 
 function merged(merge: Merge, ...values: unknown[]): unknown {
   const { value } = mergeStored(merge, values.map(storedSample), { bucket: 'carts', key: '17' });
-  return JSON.parse(Buffer.from(value).toString());
+  return parseJson(Buffer.from(value).toString());
 }
 
 it.each(Object.entries({ cart, jsonUnion, maxNumber }))(
-  'the %s reconciler satisfies the merge laws',
+  'the %s reconciler satisfies the merge laws, also with long integers',
   (_, { merge, samples }) => {
-    expect(check(merge, samples)).toMatchObject({ skipped: 0 });
+    const verdict = check(merge, samples);
+    expect(verdict).toMatchObject({ skipped: 0 });
+    expect(verdict).not.toHaveProperty('longNumbers');
   },
 );
 
@@ -66,4 +69,15 @@ it('the JSON union keeps the members of every sibling, and the greater of two sc
 it('the max-number reconciler picks the largest number, and rejects a value that is not a number', () => {
   expect(merged(maxNumber.merge, 3, 12, -4)).toBe(12);
   expect(() => merged(maxNumber.merge, 3, '"12"')).toThrow(TypeError);
+});
+
+it('the union and the maximum tell apart ids that differ only in their last digit', () => {
+  const [low, high] = [1234567890123456781n, 1234567890123456782n];
+  expect(merged(maxNumber.merge, low, high, 5)).toBe(high);
+  expect(
+    merged(jsonUnion.merge, { last: high, all: [{ id: low }] }, { last: 5, all: [{ id: high }] }),
+  ).toEqual({
+    last: high,
+    all: [{ id: low }, { id: high }],
+  });
 });

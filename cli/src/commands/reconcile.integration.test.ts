@@ -38,6 +38,17 @@ test('reconcile check refuses a non-commutative module with a counter-example', 
   expect(jsonOf(json)).toEqual({ name: 'first', status: 'refused', refused });
 });
 
+test('reconcile check accepts a module that fails on long integers, and shows how', async () => {
+  const file = join(temporaryFolder(), 'max.mjs');
+  writeFileSync(
+    file,
+    'export const samples = [1, 2]; export const merge = (all) => Math.max(...all.map((each) => each.json()));',
+  );
+  const result = await callCli(['reconcile', 'check', file]);
+  expect(result.code).toBe(0);
+  expect(result.stdout.toString()).toMatch(/\nIt does not merge integers beyond 2\^53.*\n {2}a = \d{19}\n/);
+});
+
 test('reconcile check warns when merge throws on most generated values', async () => {
   const folder = temporaryFolder();
   const file = join(folder, 'strict.mjs');

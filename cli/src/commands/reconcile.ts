@@ -21,7 +21,7 @@ export function addReconcile(program: Command): void {
     .summary('check whether a coordinator would accept a module')
     .description(
       'Load a module as a coordinator does, and test on its samples, and on values generated from them, that merge is commutative, ' +
-        'associative and idempotent. If it is not, show a counter-example and exit with 1.',
+        'associative and idempotent. If it is not, show a counter-example and exit with 1. Also show whether it fails on long integers.',
     )
     .argument('<file>', 'NAME.ts, .mts, .js or .mjs');
   needsNoCluster(check);
@@ -54,8 +54,10 @@ async function checkOne(file: string, asJson: boolean): Promise<void> {
     );
 }
 
-function summaryOf({ cases, merges }: Accepted): string {
-  return `commutative, associative and idempotent in ${plural(cases, 'case')} (${plural(merges, 'merge')}).`;
+function summaryOf({ cases, merges, longNumbers }: Accepted): string {
+  const summary = `commutative, associative and idempotent in ${plural(cases, 'case')} (${plural(merges, 'merge')}).`;
+  if (longNumbers === undefined) return summary;
+  return `${summary}\nIt does not merge integers beyond 2^53, which json() reads as bigint: ${printableLines(longNumbers)}`;
 }
 
 function printableLines(text: string): string {

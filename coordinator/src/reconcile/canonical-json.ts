@@ -6,6 +6,7 @@
 export function canonicalJson(value: unknown): string {
   if (value === null || typeof value === 'string' || typeof value === 'boolean') return JSON.stringify(value);
   if (Number.isFinite(value)) return JSON.stringify(value);
+  if (typeof value === 'bigint') return `${value}`;
   if (Array.isArray(value)) return `[${Array.from(value, (element) => canonicalJson(element)).join(',')}]`;
   if (!isPlainObject(value)) throw new TypeError(`${nameOf(value)} cannot be stored as JSON`);
   const members = Object.entries(value)

@@ -1,3 +1,5 @@
+import { canonicalJson } from './canonical-json.ts';
+import { numbersIn, parseJson, withNumbers } from './long-numbers.ts';
 import { recombine } from './recombine.ts';
 import { type StoredValue, storedSample } from './stored.ts';
 
@@ -39,6 +41,25 @@ export function casesOf(samples: readonly unknown[], random: () => number): read
       isGenerated: group.some((index) => index >= given.length),
     }))
     .toSorted((one, other) => one.values.length - other.values.length || bytesIn(one) - bytesIn(other));
+}
+
+/**
+ * Builds cases from the samples with long integers in the place of theirs: each beside the sample that it was made from, and
+ * beside the one before it.
+ */
+export function longCasesOf(samples: readonly StoredValue[]): readonly (readonly StoredValue[])[] {
+  const pairs = samples.flatMap((sample) => {
+    const text = new TextDecoder().decode(sample.value);
+    if (!numbersIn(text).some((number) => Number.isSafeInteger(Number(number)))) return [];
+    const long = withNumbers(text, lengthened);
+    return [[{ ...sample, value: Buffer.from(canonicalJson(long)) }, sample] as const];
+  });
+  return [...pairs, ...pairs.slice(1).map(([long], index) => [pairs[index]?.[0] as StoredValue, long])];
+}
+
+/** The results keep their order, and are so close together that a `number` cannot tell them apart. */
+function lengthened(source: string, value: number): unknown {
+  return Number.isSafeInteger(value) ? 1_234_567_890_123_456_789n + BigInt(value) : parseJson(source);
 }
 
 /** Removes values whose bytes equal those of an earlier one. */

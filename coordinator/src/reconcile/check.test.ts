@@ -172,3 +172,12 @@ it('a counter-example shows binary values in hexadecimal, and long values around
   expect(refusal).toMatch(/merge\(\[a, b\]\) = \.\.\.x+1x+\.\.\.\n {2}merge\(\[b, a\]\) = \.\.\.x+2x+\.\.\./);
   expect(refusal.length).toBeLessThan(1_100);
 });
+
+it.each<[string, Merge, RegExp]>([
+  ['throws on', (siblings) => Math.max(...numbers(siblings)), /TypeError: .*BigInt/],
+  ['rounds', (siblings) => Math.max(...siblings.map((each) => Number(each.text()))), /rounded or dropped/],
+])('the check accepts a merge that %s long integers, and shows a counter-example', (_, merge, reason) => {
+  const verdict = check(merge, [1, 2]);
+  expect(verdict).toMatchObject({ longNumbers: expect.stringContaining('a = 1234567890123456790') });
+  expect(verdict).toMatchObject({ longNumbers: expect.stringMatching(reason) });
+});

@@ -1,7 +1,7 @@
 import { Prng } from '@circlet/shared/prng.ts';
-import { casesOf, distinct } from './cases.ts';
+import { casesOf, distinct, longCasesOf } from './cases.ts';
 import type { Merge, Samples } from './contract.ts';
-import { storedSample } from './stored.ts';
+import { type StoredValue, storedSample } from './stored.ts';
 import { MergeViolation, Trial } from './trial.ts';
 
 /** The result for a module that passed the check, with how much was tested. */
@@ -12,6 +12,11 @@ export interface Accepted {
   /** The cases that contain a generated value, and how many of those were skipped because merge threw. */
   readonly generated: number;
   readonly skipped: number;
+  /**
+   * A counter-example, if merge fails once the samples' integers are long. The module is accepted, because its bucket may
+   * have no such numbers.
+   */
+  readonly longNumbers?: string;
 }
 
 /** The result for a module that failed the check, with a few lines of explanation. */
@@ -60,5 +65,16 @@ function tryAll(merge: Merge, samples: Samples): Accepted | FailedCheck {
   // Repeat the first merges. A result that depends on a clock or on hidden state has changed by now.
   for (const [value, before] of firstResults) trial.expectSameResult(['a'], [value], before);
   const generated = cases.filter(({ isGenerated }) => isGenerated).length;
-  return { merges: trial.merges, cases: cases.length, generated, skipped };
+  return { merges: trial.merges, cases: cases.length, generated, skipped, ...tryLongNumbers(merge, given) };
+}
+
+function tryLongNumbers(merge: Merge, samples: readonly StoredValue[]): Pick<Accepted, 'longNumbers'> {
+  const trial = new Trial(merge);
+  try {
+    for (const values of longCasesOf(samples)) trial.expectLaws(values);
+    return {};
+  } catch (error) {
+    if (error instanceof MergeViolation) return { longNumbers: error.message };
+    throw error;
+  }
 }

@@ -10,7 +10,10 @@ export interface Sibling {
   readonly contentType: string;
   /** Decodes the value as UTF-8. */
   text(): string;
-  /** Parses the value into a new object on each call. Throws a SyntaxError if it is not JSON. */
+  /**
+   * Parses the value into a new object on each call. An integer beyond 2^53 is a `bigint`. Throws a SyntaxError if the
+   * value is not JSON.
+   */
   json(): unknown;
 }
 
@@ -21,9 +24,9 @@ export interface Place {
 }
 
 /**
- * Merges all siblings into one value: bytes, a string, or anything that JSON can hold. The result must depend
- * only on the values: not on their order, on duplicates, or on which of them were merged earlier. If it
- * throws, the siblings stay as they are.
+ * Merges all siblings into one value: bytes, a string, or anything that JSON can hold, with a `bigint` as a
+ * number. The result must depend only on the values: not on their order, on duplicates, or on which of them were
+ * merged earlier. If it throws, or rounds a number, the siblings stay as they are.
  */
 export type Merge = (siblings: readonly [Sibling, ...Sibling[]], place: Place) => unknown;
 

@@ -1,3 +1,5 @@
+import { canonicalJson } from './canonical-json.ts';
+
 /**
  * Generates a JSON value shaped like the given ones, taking each part from one of them at random. Two
  * generated values therefore often agree in one part and differ in another (equal timestamps, different
@@ -31,7 +33,7 @@ function recombineArrays(arrays: readonly (readonly unknown[])[], random: () => 
       return recombine(candidates, random);
     });
   }
-  const elements = new Map(arrays.flat().map((element) => [JSON.stringify(element), element]));
+  const elements = new Map(arrays.flat().map((element) => [canonicalJson(element), element]));
   const some = [...elements.values()].filter(() => random() < 0.5).slice(0, longest);
   return some.length < shortest ? [...pick(arrays, random)] : some;
 }

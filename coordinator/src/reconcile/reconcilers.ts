@@ -9,7 +9,7 @@ import type { StoredValue } from './stored.ts';
 /**
  * Why a merge gave no value. The siblings are unchanged, and the client receives them instead.
  *
- * - `threw`: the module threw, or returned a value that cannot be stored;
+ * - `threw`: the module threw, or returned a value that cannot be stored or has lost a number's digits;
  * - `timed_out`: the merge exceeded its time limit;
  * - `too_large`: the siblings or the result exceed their size limit;
  * - `died`: the process ended during the merge, usually out of memory;

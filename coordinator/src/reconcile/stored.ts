@@ -1,5 +1,8 @@
+import { isUtf8 } from 'node:buffer';
 import { canonicalJson } from './canonical-json.ts';
 import type { Merge, Place, Sibling } from './contract.ts';
+import { parseJson } from './long-numbers.ts';
+import { losesDigits } from './lost-digits.ts';
 
 /** A value as the cluster stores it. */
 export interface StoredValue {
@@ -11,8 +14,8 @@ const encoder = new TextEncoder();
 const decoder = new TextDecoder();
 
 /**
- * Calls a module's merge on stored values. Throws what the module throws, or a TypeError if its result cannot
- * be stored.
+ * Calls a module's merge on stored values. Throws what the module throws, a TypeError if its result cannot
+ * be stored, or a RangeError if the result has lost digits or bytes.
  */
 export function mergeStored(
   merge: Merge,
@@ -20,8 +23,23 @@ export function mergeStored(
   place: Place,
 ): StoredValue {
   if (first === undefined) throw new TypeError('there is nothing to merge');
-  const merged = merge([siblingOf(first), ...others.map(siblingOf)], place);
-  return { value: bytesOf(merged), contentType: mergedType([first, ...others]) };
+  const siblings = [first, ...others] as const;
+  const run = (values: readonly StoredValue[]): Uint8Array =>
+    bytesOf(merge(values.map(siblingOf) as [Sibling, ...Sibling[]], place));
+  const value = run(siblings);
+  const texts = siblings.map((sibling) => decoder.decode(sibling.value));
+  const runOn = (changed: readonly string[]): string =>
+    decoder.decode(run(siblings.map((sibling, i) => ({ ...sibling, value: encoder.encode(changed[i]) }))));
+  if (losesDigits(texts, () => decoder.decode(value), runOn))
+    throw new RangeError('the result has rounded or dropped a long number');
+  // `text()` and `json()` read bytes that are not UTF-8 as U+FFFD.
+  if (
+    !siblings.every((sibling) => isUtf8(sibling.value)) &&
+    isUtf8(value) &&
+    Buffer.from(value).includes('\uFFFD')
+  )
+    throw new RangeError('the result has replaced bytes that are not UTF-8');
+  return { value, contentType: mergedType(siblings) };
 }
 
 /**
@@ -44,7 +62,7 @@ export function storedSample(sample: unknown): StoredValue {
 
 function siblingOf({ value, contentType }: StoredValue): Sibling {
   const text = (): string => decoder.decode(value);
-  return { value: new Uint8Array(value), contentType, text, json: () => JSON.parse(text()) as unknown };
+  return { value: new Uint8Array(value), contentType, text, json: () => parseJson(text()) };
 }
 
 function bytesOf(given: unknown): Uint8Array {

@@ -12,3 +12,12 @@ export interface Part extends Body {
   /** When that ends, in milliseconds since 1970. */
   readonly expiresAtMs?: number | undefined;
 }
+
+/** A key has a value until the last of its live parts expires. */
+export function lastToExpire(live: readonly Part[]): Part {
+  return live.reduce((last, each) => (endOf(each) > endOf(last) ? each : last));
+}
+
+function endOf({ expiresAtMs }: Part): number {
+  return expiresAtMs ?? Number.POSITIVE_INFINITY;
+}

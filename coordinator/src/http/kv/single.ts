@@ -1,6 +1,6 @@
 import { equalBytes } from '@circlet/shared/codec/bytes.ts';
 import type { ObjectResult } from '../../service/objects/contract.ts';
-import type { Part } from '../../service/part.ts';
+import { lastToExpire, type Part } from '../../service/part.ts';
 
 /**
  * For `single=1`: presents siblings as one value if all that are live are equal. It keeps the ETag and context of all
@@ -12,16 +12,12 @@ export function asSingle(result: ObjectResult): ObjectResult {
   // Without an ETag, some siblings were omitted.
   if (status !== 300 || etag === undefined || unmerged !== undefined) return result;
   const live = parts.filter(({ deleted }) => !deleted);
-  const lasting = live.reduce((last, each) => (endOf(each) > endOf(last) ? each : last));
+  const lasting = lastToExpire(live);
   if (!live.every((each) => isSameValue(each, lasting))) return result;
   return {
     ...result,
     representation: { ...result.representation, status: 200, parts: [{ ...lasting, etag }] },
   };
-}
-
-function endOf({ expiresAtMs }: Part): number {
-  return expiresAtMs ?? Number.POSITIVE_INFINITY;
 }
 
 function isSameValue(a: Part, b: Part): boolean {

@@ -4,7 +4,7 @@ import { type FullKey, splitKey } from '@circlet/shared/ring/key.ts';
 import { LIMITS } from '../../reconcile/limits.ts';
 import { Reconcilers as Loaded } from '../../reconcile/reconcilers.ts';
 import { mergedType } from '../../reconcile/stored.ts';
-import type { Part } from '../part.ts';
+import { lastToExpire, type Part } from '../part.ts';
 import { NO_RECONCILERS, type Reconcile, type ReconcilerPort, type Unmerged } from './reconcile.ts';
 
 /** The reconciler modules loaded from `--reconcilers`. */
@@ -70,22 +70,11 @@ function bucketAndKeyOf(key: FullKey) {
 }
 
 /**
- * Builds the part for a merged value. Metadata describes one write, so only entries common to all siblings
- * are kept.
+ * Builds the part for a merged value. An update stores what it has read, so the part has what a client's own merge would
+ * keep: the newest sibling's metadata, and the last expiry.
  */
 function mergedPart(parts: readonly [Part, ...Part[]], value: Uint8Array): Part {
-  const [first, ...others] = parts;
-  return {
-    ...first,
-    value,
-    contentType: mergedType(parts),
-    meta: first.meta.filter((entry) => others.every((other) => hasMetaEntry(other, entry))),
-    writtenAtMs: Math.max(...parts.map(({ writtenAtMs }) => writtenAtMs)),
-    // The merged value has no single TTL: each sibling's contribution disappears when that sibling expires.
-    ttlSeconds: undefined,
-  };
-}
-
-function hasMetaEntry({ meta }: Part, [name, text]: Part['meta'][number]): boolean {
-  return meta.some(([other, otherText]) => other === name && otherText === text);
+  const newest = parts.reduce((last, each) => (each.writtenAtMs >= last.writtenAtMs ? each : last));
+  const { ttlSeconds, expiresAtMs } = lastToExpire(parts);
+  return { ...newest, value, contentType: mergedType(parts), ttlSeconds, expiresAtMs };
 }
