@@ -286,6 +286,41 @@ export const SCENARIOS: Record<string, (stage: Stage) => Promise<void>> = {
     expect(await owner.release()).toBe(true);
   },
 
+  async 'a release that a proxy repeats unseen succeeds, and spares the next owner'({
+    call,
+    begin,
+    proxy,
+    direct,
+    bucket,
+  }) {
+    const lock = begin('lock', { atomic: true, ttl: 600 });
+    await tokenOf(lock);
+    const next = direct.atomic(bucket).lock('k');
+    proxy.failNext('DELETE', async (forward) => {
+      await forward();
+      await next;
+      return await forward();
+    });
+    await call('unlock');
+    expect(await lock.done).toBeNull();
+    expect(await (await next).release()).toBe(true);
+  },
+
+  async 'a lock that was taken over is lost, also if the response to its release is lost'({
+    call,
+    begin,
+    proxy,
+    direct,
+    bucket,
+  }) {
+    const lock = begin('lock', { atomic: true, ttl: 600 });
+    await tokenOf(lock);
+    await direct.atomic(bucket).delete('k');
+    await direct.atomic(bucket).withLock('k', () => undefined);
+    proxy.failNext('DELETE', loseResponse);
+    await Promise.all([call('unlock'), expectFailure(lock.done, { code: 'lock_lost' })]);
+  },
+
   async 'a lock whose lease ended before its response arrived is not used'({
     call,
     begin,

@@ -147,7 +147,7 @@ it('requests for a lock can be repeated through any coordinator, and never affec
   const second = await acquire(0, { id: 'a' });
   expect(BigInt(second.token)).toBeGreaterThan(BigInt(first.token));
   expect([await release(first), await renew(first), await release(second)]).toMatchObject([
-    LOST,
+    { status: 204 },
     LOST,
     { status: 204 },
   ]);

@@ -92,6 +92,14 @@ it('an owner recognises its own lock after the responses to its claim and its re
   expect(await far.get('k')).toBeUndefined();
 });
 
+it('a release that the lease itself repeats reports a lock that was lost before', async () => {
+  const { near, far, proxy } = await setUp({ retry: false });
+  const lock = await near.lock('k', { ttlSeconds: 600 });
+  await far.delete('k');
+  proxy.failNext('DELETE', loseResponse);
+  expect(await lock.release()).toBe(false);
+});
+
 it("a claim whose response was lost does not take another owner's lock for its own", async () => {
   const { near, far, proxy } = await setUp({ retry: false });
   const held = await far.lock('k');

@@ -72,15 +72,14 @@ export interface LockResponse {
 
 export type LockResult =
   | Grant
-  /** The response to `release` and `giveUp`. */
+  /** The response to `giveUp`, to `release` and to its repeats. */
   | { readonly kind: 'ended' }
   /** Another contender has the lock, or is ahead. `by` is the holder that the coordinator saw last. */
   | { readonly kind: 'held'; readonly by?: HolderView | undefined }
-  /**
-   * `lost`: the key no longer has this holder. `notALock`: it has other data, which never expires.
-   * `late`: writing the grant took longer than the lease.
-   */
-  | { readonly kind: 'lost' | 'notALock' | 'late' }
+  /** The key no longer has this holder. `isFinal`: no earlier attempt at this release has ended the ownership either. */
+  | { readonly kind: 'lost'; readonly isFinal?: boolean }
+  /** `notALock`: the key has other data, which never expires. `late`: writing the grant took longer than the lease. */
+  | { readonly kind: 'notALock' | 'late' }
   | { readonly kind: 'failed'; readonly failure: AtomicFailure };
 
 /** A write that has given an owner its lease. */

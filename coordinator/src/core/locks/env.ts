@@ -15,8 +15,15 @@ export interface KeyOperation extends Omit<Scope, 'deadlineMs'> {
 
 export interface AtomicOutcome {
   readonly result: AtomicResult;
-  /** What the key held after the operation. Undefined after a failure, unless that was a refused condition or patch. */
-  readonly after: { readonly value: AtomicValue | undefined; readonly revision: bigint } | undefined;
+  /** Undefined after a failure, unless the key's lead has refused the write. */
+  readonly after: KeyAfter | undefined;
+}
+
+/** What a key held after an operation. */
+export interface KeyAfter {
+  readonly value: AtomicValue | undefined;
+  readonly revision: bigint;
+  readonly receipts: Uint8Array;
 }
 
 /** What a lock needs of the coordinator. */

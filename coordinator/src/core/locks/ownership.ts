@@ -104,7 +104,7 @@ export function freeing({ etag }: HeldLock): AtomicAction {
   return { kind: 'delete', condition: { kind: 'matches', etags: [etag] }, identity: undefined };
 }
 
-/** Without an identity, all writes share the coordinator's one receipt (rule 29). */
+/** Without an identity, which only a release has, all writes share the coordinator's one receipt (rule 29). */
 function put(over: HeldLock | undefined, body: Uint8Array, ttlSeconds: number): AtomicAction {
   const condition = over ? { kind: 'matches' as const, etags: [over.etag] } : { kind: 'absent' as const };
   return { kind: 'put', condition, identity: undefined, body, ttlSeconds };

@@ -1,4 +1,4 @@
-import { LOCKS_PREFIX } from '@circlet/shared/api/codes.ts';
+import { FINAL_HEADER, LOCKS_PREFIX } from '@circlet/shared/api/codes.ts';
 import type { LockBody } from '@circlet/shared/api/locks.ts';
 import {
   contenderId,
@@ -19,6 +19,7 @@ import { checkedIdempotency, digest8 } from '../../service/write-id.ts';
 import { atomicKeyOf, bucketOf, keyInPath } from '../parse/key-path.ts';
 import { booleanOf } from '../parse/query.ts';
 import { leaseParam, lockWaitSeconds, optionalLeaseParam } from '../parse/quorum-params.ts';
+import type { HandlerResult } from '../problem-response.ts';
 import { type Reply, uncachedReply } from '../reply.ts';
 import type { HttpRequest } from '../request.ts';
 import { type OpenWatches, SHUTTING_DOWN } from '../watch/open-watches.ts';
@@ -89,9 +90,11 @@ export class LockHandler {
     );
   }
 
-  async release(request: HttpRequest): Promise<Reply> {
+  async release(request: HttpRequest): Promise<HandlerResult> {
     const name = nameOf(request);
     const result = await this.run(name, releaseOf(request, name));
+    if (result.kind === 'lost' && result.isFinal === true)
+      return { problem: LOCK_LOST, headers: { [FINAL_HEADER]: 'true' } };
     if (result.kind !== 'ended') throw new Refused(problemOf(result));
     return { status: 204, headers: {}, body: null };
   }

@@ -163,11 +163,11 @@ function headerParameters({ method, path }: ApiRoute, names: readonly HeaderName
   );
 }
 
-function responsesOf({ responses: documented, problems, requestHeaders = [] }: OperationDoc): Json {
+function responsesOf({ responses: documented, problems, query, requestHeaders = [] }: OperationDoc): Json {
   const responses: Json = {};
   for (const [status, doc] of Object.entries(documented)) responses[status] = response(doc);
-  // Only atomic keys have receipts.
-  const recordsRefusals = requestHeaders.includes('Circlet-Idempotency-TTL');
+  // Only atomic keys and the releases of locks have receipts.
+  const recordsRefusals = requestHeaders.includes('Circlet-Idempotency-TTL') || query === 'release';
   for (const [status, codes] of Object.entries(byStatus(problems)))
     responses[status] = problemResponse(codes, recordsRefusals);
   return responses;
@@ -207,6 +207,7 @@ const RECORDED: ReadonlySet<ProblemCode> = new Set([
   'wrong_type',
   'out_of_range',
   'value_too_large',
+  'lock_lost',
 ]);
 
 function problemResponse(codes: readonly ProblemCode[], recordsRefusals: boolean): Json {
