@@ -192,7 +192,9 @@ test('put still reports an unknown outcome when a later attempt fails its condit
   proxy.next(drop);
   const result = await put([bucket, 'k', 'v', '--atomic', '--if-absent', '--retry-for', '30s']);
   expect(result.code).toBe(5);
-  expect(result.stderr).toContain('The write may have happened, or appear later. Read the key to find out.');
+  expect(result.stderr).toContain(
+    'The write may have happened, or appear later. A read does not rule that out.',
+  );
 });
 
 test('a retried put --if-absent does not fail on its own first attempt', async () => {

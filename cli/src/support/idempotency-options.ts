@@ -45,7 +45,7 @@ export function repeatHintOf(
   isAtomic = false,
 ): string {
   if (idempotencyKey === undefined)
-    return `Read the key to find out: without an idempotency key, running it again is a second ${operation}.`;
+    return `A read does not rule that out. Without an idempotency key, running it again is a second ${operation}.`;
   const numbered = sequence === undefined ? '' : ` --sequence ${sequence}`;
   // As a word of its own, a key that begins with a dash could be read as an option.
   const separator = idempotencyKey.startsWith('-') ? '=' : ' ';

@@ -29,7 +29,7 @@ export async function sendWrite<T>(
     } catch (error) {
       if (!(error instanceof CircletError)) throw error;
       if (DEPENDS_ON_VALUE.includes(error.code) && unknownOutcome !== undefined)
-        throw explain(action, unknownOutcome, 'Read the key to find out.');
+        throw explain(action, unknownOutcome, 'A read does not rule that out.');
       // Without an idempotency key, another attempt could be a second write.
       if (error.outcome === 'unknown' && idempotencyKey === undefined)
         throw explain(action, error, repeatHint);

@@ -222,7 +222,7 @@ function adviceFor(outcome: Outcome | undefined): string {
     case 'none':
       return 'Nothing was sent, so the write can never appear. It is safe to retry.';
     case 'unknown':
-      return 'The write may have reached a replica and may appear later. Read the key or, if the write had an Idempotency-Key, retry the same write with the same Idempotency-Key.';
+      return 'The write may have reached a replica and may appear later, even if a read lacks it now. If the write had an Idempotency-Key, retry the same write with the same Idempotency-Key.';
     default:
       return unreachable(outcome);
   }
