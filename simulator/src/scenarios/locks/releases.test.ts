@@ -5,8 +5,14 @@ import type { Grant } from '@circlet/coordinator/core/locks/contract.ts';
 import { RELEASES_MAX } from '@circlet/coordinator/core/locks/releases.ts';
 import { isQueueKey } from '@circlet/shared/atomic/lock-format.ts';
 import { expect, it } from 'vitest';
+import type { Match } from '../../world/tap.ts';
 import { put } from '../atomic/atomic-story.ts';
 import { LockStory, PROMPT_MS } from './lock-story.ts';
+
+const RELEASES: Match = {
+  kind: 'propose',
+  where: (message) => message.kind === 'propose' && message.writer !== undefined,
+};
 
 function heldLock(ttlSeconds = 600) {
   const locks = new LockStory();
@@ -64,10 +70,7 @@ it('two attempts at a release that each choose a waiter of their own grant the l
   const { locks, world, owner, send } = heldLock();
   // One contender waits through both coordinators, so each makes a holder for it.
   const waits = ['p', 'q'].map((via) => locks.queue(via, 'waiter'));
-  const held = world.tap(
-    { kind: 'propose', where: (message) => message.kind === 'propose' && message.writer !== undefined },
-    'hold',
-  );
+  const held = world.tap(RELEASES, 'hold');
   const releases = ['p', 'q'].map((via) => send(via, owner));
   world.until(() => held.seen === 2, PROMPT_MS);
   held.release();
@@ -97,12 +100,14 @@ it('a repeat whose coordinator hears of the release through its watch succeeds',
   expect(locks.result(repeat)?.kind).toBe('ended');
 });
 
-it('a release through a coordinator that has only watched the lock spares the receipt of the one before', () => {
+it('a release through a coordinator that has only watched the lock reads the receipts, and proposes once', () => {
   const { locks, world, owner } = heldLock();
   const first = locks.queue('p', 'first');
   locks.queue('q', 'second');
   locks.release('p', owner);
   world.run(PROMPT_MS);
+  const proposals = world.tap(RELEASES, 'watch');
   expect(locks.release('q', locks.granted(first))).toBe('ended');
+  expect(proposals.seen).toBe(1);
   expect(locks.release('r', owner)).toBe('ended');
 });
