@@ -1,7 +1,7 @@
 import type { Admission } from './core/admission/admission.ts';
 import type { Waited } from './core/admission/waited.ts';
 import { InFlight } from './core/rpc/in-flight.ts';
-import { operationRecord, type TraceBuffer } from './core/rpc/trace-buffer.ts';
+import { type TraceBuffer, waitRecord } from './core/rpc/trace-buffer.ts';
 import type { Client } from './service/port.ts';
 import type { RequestMetrics } from './telemetry/request-metrics.ts';
 
@@ -34,10 +34,8 @@ export class WaitingClients {
   }
 
   onWaited(request: number, { cause, sinceMs, ms }: Waited): void {
-    this.metrics.recordWait(cause, ms / 1_000);
-    this.traceBuffers
-      .get(request)
-      ?.add({ ...operationRecord(`wait for ${cause}`, sinceMs), endedMs: sinceMs + ms });
+    if (cause === 'nodes' || cause === 'key') this.metrics.recordWait(cause, ms / 1_000);
+    this.traceBuffers.get(request)?.add(waitRecord(cause, sinceMs, sinceMs + ms));
   }
 
   forget(request: number): void {

@@ -51,6 +51,12 @@ it('newer traces do not push out the latest three failures of each kind', () => 
   expect(store.all().map(([first]) => first?.traceId)).toEqual(['9', 'd', 'c', 'b', 't']);
 });
 
+it('a degraded response is marked, and found by that word', () => {
+  const store = storeOf(span('1', 'a', status));
+  store.add(span('2', 'b', { attributes: { ...status.attributes, 'circlet.degraded': true } }));
+  expect(searchTraces(store, 'degraded').traces).toMatchObject([{ id: '2', isDegraded: true }]);
+});
+
 it('a trace has its open spans, and each only once after it has ended', () => {
   const store = storeOf(span('1', 'a'));
   store.open('b', () => span('1', 'b'));

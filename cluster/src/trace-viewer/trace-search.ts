@@ -10,8 +10,8 @@ import { isRequest, problemOf, type TraceStore } from './trace-store.ts';
 const LISTED_MAX = 100;
 
 /**
- * Returns the newest traces that match every word of `query`. A word matches the beginning of the id or the
- * status, or a part of the problem code or of a bucket's or a span's name. If a caller's trace has several requests,
+ * Returns the newest traces that match every word of `query`. A word matches the beginning of the id, the
+ * status or "degraded", or a part of the problem code or of a bucket's or a span's name. If a caller's trace has several requests,
  * the first that matches stands for it.
  */
 export function searchTraces(store: TraceStore, query: string, withConsole = false): TraceList {
@@ -50,9 +50,12 @@ function isMatch(root: TraceSpan, word: string): boolean {
     root.traceId.startsWith(word) ||
     String(statusOf(root) ?? '').startsWith(word) ||
     (problemOf(root) ?? '').includes(word) ||
+    (isDegraded(root) && 'degraded'.startsWith(word)) ||
     bucketsOf(root).some((bucket) => bucket.toLowerCase().includes(word))
   );
 }
+
+const isDegraded = ({ attributes }: TraceSpan): boolean => attributes['circlet.degraded'] === true;
 
 function statusOf({ attributes }: TraceSpan): number | null {
   const status = attributes['http.response.status_code'];
@@ -77,5 +80,6 @@ function summaryOf(spans: readonly TraceSpan[], root: TraceSpan | undefined): Tr
     spans: spans.length,
     failedSpans: spans.filter(({ error }) => error !== undefined).length,
     hasHint: spans.some(({ attributes }) => attributes['circlet.hint'] === true),
+    isDegraded: isDegraded(root),
   };
 }

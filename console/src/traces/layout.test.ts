@@ -1,6 +1,6 @@
 import type { TraceSpan } from '@circlet/shared/api/dev.ts';
 import { expect, it } from 'vitest';
-import { rowsOf, ticksOf, traceIdIn } from './layout.ts';
+import { absentNodesOf, rowsOf, ticksOf, traceIdIn } from './layout.ts';
 
 const span = (spanId: string, parentSpanId?: string) => ({ spanId, parentSpanId }) as TraceSpan;
 const outline = (...spans: TraceSpan[]) => rowsOf(spans).map((row) => `${row.depth}${row.span.spanId}`);
@@ -12,6 +12,14 @@ it('a waterfall lists each span below its parent, and one with an unknown parent
 
 it('a waterfall shows spans that are their own ancestors once each', () => {
   expect(outline(span('a', 'b'), span('b', 'a'), span('c', 'c'))).toEqual(['0a', '1b', '0c']);
+});
+
+it('a span lists the nodes that were not asked, and those that were silent at the end', () => {
+  const attributes = { 'circlet.skipped': ['a missing'], 'circlet.silent': ['b'] };
+  expect(absentNodesOf({ ...span('a'), attributes })).toEqual([
+    { node: 'a', why: 'not asked: not connected' },
+    { node: 'b', why: 'silent when the request ended' },
+  ]);
 });
 
 it('a time axis has at most five round ticks', () => {

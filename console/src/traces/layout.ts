@@ -22,18 +22,42 @@ export function rowsOf(spans: readonly TraceSpan[]): readonly Row[] {
 
 /** The attribute `circlet.skipped` has entries such as "storage-1 silent". */
 const SKIP_REASONS: Readonly<Record<string, string>> = {
+  missing: 'not connected',
   silent: 'does not answer',
   not_ready: 'not ready',
   read_only: 'takes no writes',
 };
 
-/** Returns the nodes that an operation did not ask, and which therefore have no span. */
-export function skippedBy({ attributes }: TraceSpan): { readonly node: string; readonly why: string }[] {
-  const skipped = attributes['circlet.skipped'];
-  return (Array.isArray(skipped) ? skipped : []).map((entry) => {
-    const [node = '', reason = ''] = String(entry).split(' ');
-    return { node, why: SKIP_REASONS[reason] ?? reason };
+/** Returns the nodes that an operation did not ask, or that were silent when a request ended. They may have no span. */
+export function absentNodesOf({ attributes }: TraceSpan): { readonly node: string; readonly why: string }[] {
+  const entriesOf = (name: string): string[] => [attributes[name] ?? []].flat().map(String);
+  const skipped = entriesOf('circlet.skipped').map((entry) => {
+    const [node = '', reason = ''] = entry.split(' ');
+    return { node, why: `not asked: ${SKIP_REASONS[reason] ?? reason}` };
   });
+  return [
+    ...skipped,
+    ...entriesOf('circlet.silent').map((node) => ({ node, why: 'silent when the request ended' })),
+  ];
+}
+
+const WAITS: Readonly<Record<string, string>> = {
+  'wait for body': 'The client was still sending the request.',
+  'wait for change': 'The client had asked to wait until the key changes.',
+  'wait for credentials': 'The coordinator verified a JWT, and may have had to fetch its provider’s keys.',
+  'wait for key': 'Other transactions of this coordinator used the same keys.',
+  'wait for lock': 'The client had asked to wait until the lock is free.',
+  'wait for memory': 'Other large values held the coordinator’s memory for them.',
+  'wait for nodes': 'The key’s owners had a full queue.',
+  'wait for properties':
+    'The coordinator had to read or change the buckets’ properties first, at their own owners.',
+  'wait for reconciler': 'The bucket’s reconciler merged the siblings, after those of earlier requests.',
+  'wait for transaction': 'Another transaction held a key.',
+};
+
+/** Says why a request waited, if the span is a wait. */
+export function reasonOf({ name }: TraceSpan): string | undefined {
+  return Object.hasOwn(WAITS, name) ? WAITS[name] : undefined;
 }
 
 const STEPS_MAX = 5;

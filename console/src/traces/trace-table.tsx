@@ -57,7 +57,7 @@ export function TraceTable({
 }
 
 export function TraceStatus({
-  trace: { status, problem, failedSpans, hasHint },
+  trace: { status, problem, failedSpans, hasHint, isDegraded },
 }: {
   readonly trace: TraceSummary;
 }): VNode {
@@ -69,6 +69,7 @@ export function TraceStatus({
         <Badge tone={status >= 500 ? 'bad' : status >= 300 ? 'warn' : 'good'}>{status}</Badge>
       )}{' '}
       {problem !== undefined && <code>{problem}</code>} {hasHint && <Badge tone="info">hint</Badge>}{' '}
+      {isDegraded && <Badge tone="warn">degraded</Badge>}{' '}
       {failedSpans > 0 && <Badge tone="bad">{plural(failedSpans, 'failed span')}</Badge>}
     </>
   );

@@ -4,7 +4,7 @@ import { formatDuration } from '../ui/format.ts';
 import { nodeColor } from '../ui/node-color.ts';
 import { Badge, NodeName } from '../ui/parts.tsx';
 import { TraceLink } from '../ui/trace-link.tsx';
-import { type Row, rowsOf, skippedBy, ticksOf } from './layout.ts';
+import { absentNodesOf, reasonOf, type Row, rowsOf, ticksOf } from './layout.ts';
 
 interface Axis {
   readonly startMs: number;
@@ -58,9 +58,9 @@ export function Waterfall({ spans }: { readonly spans: readonly TraceSpan[] }): 
       {rows.map((row, i) => (
         <Fragment key={row.span.spanId}>
           <SpanLine row={row} node={nodes[i]} axis={axis} />
-          {skippedBy(row.span).map(({ node, why }) => (
+          {absentNodesOf(row.span).map(({ node, why }) => (
             <p key={node} class="waterfall-skipped" style={{ marginLeft: indentOf(row.depth + 2) }}>
-              {node} <Badge tone="bad">not asked: {why}</Badge>
+              {node} <Badge tone="bad">{why}</Badge>
             </p>
           ))}
         </Fragment>
@@ -132,7 +132,9 @@ function SpanFacts({
   readonly traceStartMs: number;
 }): VNode {
   const after = (ms: number): string => `after ${formatDuration(ms - traceStartMs)}`;
+  const reason = reasonOf(span);
   const facts: readonly (readonly [string, string | VNode])[] = [
+    ...(reason === undefined ? [] : [['why', reason] as const]),
     ['began', after(span.startMs)],
     ...span.events.map(({ name, atMs }) => [name, after(atMs)] as const),
     ...Object.entries(span.attributes).map(([name, value]) => {

@@ -33,7 +33,7 @@ import { watchRoutes } from './watch/routes.ts';
 export function createApp(options: AppOptions): App & { readonly buckets: BucketReader } {
   const parts = partsOf(options);
   const { corsOrigins = [], tracer, authenticator } = options;
-  const spans = tracer && new ServerSpans(tracer, options.tracePolicy);
+  const spans = tracer && new ServerSpans(tracer, options.port.cluster, options.tracePolicy);
 
   const app = baseApp({ ...parts, authenticator });
   options.addPages?.(app);

@@ -9,6 +9,7 @@ import { traceIdOf } from './parse/trace-id.ts';
 import type { AnyRoute } from './routes.ts';
 import type { Problem } from '../service/problems.ts';
 import type { Demand } from '../telemetry/recent-load.ts';
+import { noteIfLong } from '../telemetry/waits.ts';
 
 /** An operation of a batch or transaction, and how it ended. A malformed one has no `op` or `bucket`. */
 export interface ServedOperation {
@@ -53,6 +54,8 @@ export class HttpRequest {
   demands: readonly Demand[] | undefined;
   /** The response is a listing that may lack keys. */
   isIncomplete = false;
+  /** The response, or a part of it, comes from fewer owners than a majority. */
+  isDegraded = false;
   /** Whether the response would be another for another `Origin`. */
   variesByOrigin = false;
   /** Ends the request's span, and returns whether the trace is kept. */
@@ -118,11 +121,13 @@ export class HttpRequest {
       earlier === undefined
         ? this.exchange
         : { headers: this.exchange.headers, readBody: (onChunk, onEnd) => onEnd(onChunk(earlier)) };
+    const beganMs = this.endTrace && performance.now();
     try {
       const bytes = await this.bodyReader.read(source, bytesMax, this.share, options);
       this.read = { bytes, prefixBytes: options.prefix?.length ?? 0 };
       return bytes;
     } finally {
+      if (beganMs !== undefined) noteIfLong('body', beganMs);
       // A middleware can read after `end`, which will not run again.
       if (this.served !== undefined) this.share.release();
     }

@@ -7,6 +7,7 @@ import { operationRecord } from '../core/rpc/trace-buffer.ts';
 import { requestTraceBuffer } from '../telemetry/request-trace-buffer.ts';
 import { RequestMetrics } from '../telemetry/request-metrics.ts';
 import { Admission } from '../core/admission/admission.ts';
+import { Refused } from '../service/problems.ts';
 import { WaitingClients } from '../waiting-clients.ts';
 import type { AppOptions } from './app-options.ts';
 
@@ -30,6 +31,10 @@ function rig(options: Partial<AppOptions> = {}) {
   return { app, port, clock, spans, tracer, put, failures };
 }
 
+const SAMPLED = { traceparent: `00-${'1'.repeat(32)}-${'2'.repeat(16)}-01` };
+const JSON_BODY = { 'content-type': 'application/json' };
+const waitsIn = (spans: readonly Span[]) =>
+  spans.map(({ name }) => name).filter((name) => name.startsWith('wait'));
 const traced = ({ headers }: Response) => headers.get('circlet-traced');
 
 it('a failed request under an unsampled traceparent is the root of a trace, and is listed with it', async () => {
@@ -38,7 +43,10 @@ it('a failed request under an unsampled traceparent is the root of a trace, and 
   const response = await put('z%C3%BCrich', { traceparent: `00-${traceId}-${'b'.repeat(16)}-00` });
   expect(traced(response)).toBe('true');
   expect(await response.json()).toMatchObject({ traceId, traced: true });
-  expect(spans).toMatchObject([{ traceId, parentId: undefined, error: 'quorum_unavailable' }]);
+  expect(spans).toMatchObject([
+    { name: 'wait for properties' },
+    { traceId, parentId: undefined, error: 'quorum_unavailable' },
+  ]);
   expect(JSON.stringify(spans)).not.toContain('rich');
   expect(await failures()).toMatchObject([
     { code: 'quorum_unavailable', status: 503, bucket: 'zürich', count: 1, traceIds: [traceId] },
@@ -69,7 +77,7 @@ it('a flood of one failure is traced up to the rate, and leaves room for other r
   // A burst may have 50 times the rate. Beyond it, each bucket still gets one trace.
   const burst = 50;
   for (let i = 0; i < burst + 10; i++) await put();
-  expect(spans).toHaveLength(burst + 1);
+  expect(spans.filter(({ parentId }) => parentId === undefined)).toHaveLength(burst + 1);
   expect(traced(await put())).toBe('false');
   const rare = [await put('other'), await put('b', { 'circlet-ttl': 'x' }), await app.request('/v1/kv/b/k')];
   expect(rare.map(traced)).toEqual(['true', 'true', 'true']);
@@ -101,6 +109,9 @@ it('failed operations of a batch and an incomplete listing are failures despite 
 
 it('a trace with too many operations keeps the failed ones, and says how many spans it lacks', async () => {
   const { put, port, spans } = rig();
+  // The first request also waits for the properties.
+  await put();
+  spans.length = 0;
   port.hold = () => {
     for (let i = 1; i <= 1_200; i++) {
       const settled = { result: i === 1_200 ? 'timeout' : 'met', atMs: 1 } as const;
@@ -122,8 +133,72 @@ it('a healthy sampled request shows how long it waited for its turn', async () =
     waits.add(1, undefined, requestTraceBuffer.getStore());
     return Promise.resolve(waits.onWaited(1, { kind: 'waited', cause: 'key', sinceMs: 0, ms: 30 }));
   };
-  await put('b', { traceparent: `00-${'1'.repeat(32)}-${'2'.repeat(16)}-01` });
-  expect(spans.map(({ name }) => name)).toEqual(['wait for key', 'PUT /v1/kv/{bucket}/{key}']);
+  await put('b', SAMPLED);
+  expect(waitsIn(spans)).toEqual(['wait for properties', 'wait for key']);
+});
+
+it('every request that waits for the properties has a span for it, and one that finds them cached has none', async () => {
+  const { put, port, spans } = rig();
+  port.up = 3;
+  await Promise.all([put('a', SAMPLED), put('b', SAMPLED), put('c', SAMPLED)]);
+  await put('d', SAMPLED);
+  expect(waitsIn(spans)).toEqual(Array.from({ length: 3 }, () => 'wait for properties'));
+  expect(new Set(spans.flatMap(({ name, parentId }) => (name.startsWith('wait') ? parentId : []))).size).toBe(
+    3,
+  );
+});
+
+it('a request has a span for its wait for credentials, even if they are refused', async () => {
+  const authenticate = () => Promise.reject(new Refused({ code: 'unauthorized', detail: 'No.' }));
+  const { put, spans } = rig({ authenticator: { authenticate } });
+  await put('b', SAMPLED);
+  expect(waitsIn(spans)).toEqual(['wait for credentials']);
+});
+
+it('a request has spans for a slow body and for a reconciler', async () => {
+  const { app, put, port, spans } = rig({
+    reconcilers: {
+      names: ['first'],
+      get:
+        () =>
+        (_key, [part]) =>
+          part,
+    },
+  });
+  port.up = 3;
+  await app.request('/v1/buckets/b', { method: 'PUT', headers: JSON_BODY, body: '{"reconcile":"first"}' });
+  await put();
+  const pull = (controller: ReadableStreamDefaultController): void => {
+    vi.advanceTimersByTime(300);
+    controller.close();
+  };
+  const body = new ReadableStream({ pull }, { highWaterMark: 0 });
+  await app.request('/v1/kv/b/k', { method: 'PUT', headers: SAMPLED, body, duplex: 'half' });
+  await app.request('/v1/kv/b/k', { headers: SAMPLED });
+  expect(waitsIn(spans)).toEqual(['wait for body', 'wait for reconciler']);
+});
+
+it('the span of a degraded get, batch or listing says so, and names the silent nodes', async () => {
+  const { app, put, port, spans } = rig();
+  port.up = 3;
+  await put();
+  const body = JSON.stringify({ operations: [{ op: 'get', bucket: 'b', key: 'k' }] });
+  const readAll = async () => {
+    spans.length = 0;
+    await app.request('/v1/kv/b/k', { headers: SAMPLED });
+    await app.request('/v1/batch', { method: 'POST', body, headers: { ...SAMPLED, ...JSON_BODY } });
+    await app.request('/v1/kv/b?values=1', { headers: SAMPLED });
+    return spans.map(({ attributes }) => [attributes['circlet.degraded'], attributes['circlet.silent']]);
+  };
+  expect(await readAll()).toEqual(Array.from({ length: 3 }, () => [undefined, undefined]));
+  const submit = port.submit.bind(port);
+  port.submit = async (request) => {
+    const response = await submit(request);
+    return response.kind === 'read' ? { ...response, read: { ...response.read, isPartial: true } } : response;
+  };
+  const [silent = ''] = port.cluster.status.keys();
+  port.cluster.status.delete(silent);
+  expect(await readAll()).toEqual(Array.from({ length: 3 }, () => [true, [silent]]));
 });
 
 it('the list of failures names 20 buckets for a code, and counts only the last 15 minutes', async () => {

@@ -2,6 +2,7 @@ import { begin, nameOf, type Span } from '@circlet/otel/traces/span.ts';
 import { requestSpan, type Tracer } from '@circlet/otel/traces/tracing.ts';
 import { SpanKind } from '@opentelemetry/api';
 import { TraceBuffer } from '../core/rpc/trace-buffer.ts';
+import type { ClusterView } from '../service/port.ts';
 import { BufferedSpans, spanCount, TRACE_SPANS_MAX } from '../telemetry/buffered-spans.ts';
 import type { RecordedFailure } from '../telemetry/recent-failures.ts';
 import { requestTraceBuffer } from '../telemetry/request-trace-buffer.ts';
@@ -24,11 +25,13 @@ export interface OpenTrace {
  */
 export class ServerSpans {
   private readonly tracer: Tracer;
+  private readonly cluster: ClusterView;
   private readonly policy: TracePolicy;
   private readonly budget: TraceBudget;
   private readonly bufferedSpans: BufferedSpans;
 
-  constructor(tracer: Tracer, policy: Partial<TracePolicy> = {}) {
+  constructor(tracer: Tracer, cluster: ClusterView, policy: Partial<TracePolicy> = {}) {
+    this.cluster = cluster;
     this.tracer = tracer;
     this.policy = { ...DEFAULT_TRACE_POLICY, ...policy };
     this.budget = new TraceBudget(this.policy.failuresPerSecond);
@@ -54,6 +57,11 @@ export class ServerSpans {
     if (span === undefined) return false;
     if (!isHealthy) span.attributes['circlet.trouble'] = failures.length > 0 ? 'failed' : 'slow';
     if (this.policy.namesBuckets) span.attributes['circlet.buckets'] = bucketsOf(served);
+    const { isDegraded, isIncomplete } = served.request;
+    if (isDegraded) span.attributes['circlet.degraded'] = true;
+    // A listing has no key whose nodes its span could name, and a request can fail before it has any operation.
+    if (isDegraded || isIncomplete || failures.some(({ status }) => status >= 500))
+      span.attributes['circlet.silent'] = silentNodesOf(this.cluster);
     setResult(span, served, failures);
     // The only reads and writes in a sampled request's trace buffer are those of bucket properties.
     this.bufferedSpans.add(
@@ -111,6 +119,12 @@ function setResult(span: Span, { status, problem }: Served, failures: readonly R
     status >= 500 ? (problem?.code ?? `${status}`) : failures.find((each) => each.status >= 500)?.code;
   if (error === undefined) span.attributes['circlet.problem'] = (problem ?? failures[0])?.code;
   else span.error = span.attributes['error.type'] = error;
+}
+
+function silentNodesOf(cluster: ClusterView): string[] | undefined {
+  const names = cluster.ring?.topology.members.map(({ name }) => name) ?? [];
+  const silent = names.filter((name) => !cluster.node(name).reachable);
+  return silent.length > 0 ? silent : undefined;
 }
 
 function bucketsOf(served: Served): string[] | undefined {

@@ -7,6 +7,7 @@ import type { OperationReport } from '../core/rpc/report.ts';
 import {
   callAttributes,
   callName,
+  markSkipped,
   markUnanswered,
   operationName,
   quorumAttributes,
@@ -70,8 +71,7 @@ export class BufferedSpans {
     report: OperationReport | undefined,
     callsMax: number,
   ): void {
-    // The report is from the time of the response, when a node that was called may have become one to skip.
-    const attributes = report === undefined ? {} : quorumAttributes(report, calls);
+    const attributes = report === undefined ? {} : quorumAttributes(report);
     const span = begin(report ? operationName(report) : does, SpanKind.INTERNAL, parent, attributes, beganMs);
     if (settled !== undefined) settle(span, settled.result, settled.atMs);
     const attempts = new Map<string, number>();
@@ -91,6 +91,7 @@ export class BufferedSpans {
       if (call.isFailed) child.error = call.outcome;
       this.tracer.end(child, call.repliedMs);
     }
+    if (report !== undefined) markSkipped(span, report.nodes, attempts);
     this.tracer.end(span, endedMs);
   }
 }

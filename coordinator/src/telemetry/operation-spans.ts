@@ -2,7 +2,7 @@
 import { addEvent, nameOf, type Span } from '@circlet/otel/traces/span.ts';
 import type { Attributes } from '@opentelemetry/api';
 import type { CallRecord } from '../core/rpc/trace-buffer.ts';
-import type { OperationReport, ResultCode } from '../core/rpc/report.ts';
+import type { OperationReport, ReportedNode, ResultCode } from '../core/rpc/report.ts';
 
 export function settle(span: Span, result: ResultCode, atMs?: number): void {
   if (result === 'met') addEvent(span, 'quorum met', undefined, atMs);
@@ -26,14 +26,16 @@ export function operationName({ does, step }: OperationReport): string {
   return step === undefined ? does : nameOf('transaction', step.name);
 }
 
-export function quorumAttributes(
-  { does, epoch, vnode, replicas, quorum, nodes, step }: OperationReport,
-  calls: readonly CallRecord[] = [],
-): Attributes {
+export function quorumAttributes({
+  does,
+  epoch,
+  vnode,
+  replicas,
+  quorum,
+  nodes,
+  step,
+}: OperationReport): Attributes {
   const isRead = does === 'read';
-  const skipped = nodes
-    .filter((node) => node.skipped !== undefined && !calls.some((call) => call.node === node.node))
-    .map(({ node, skipped: why }) => `${node} ${why}`);
   return {
     'circlet.transaction.attempt': step?.attempt,
     'circlet.transaction.operation': step?.operation,
@@ -46,8 +48,19 @@ export function quorumAttributes(
     'circlet.quorum.pw': isRead ? undefined : quorum.pw,
     'circlet.quorum.sloppy': quorum.sloppy,
     'circlet.preference_list': nodes.filter(({ role }) => role !== 'fallback').map(({ node }) => node),
-    'circlet.skipped': skipped.length > 0 ? skipped : undefined,
   };
+}
+
+/** Names the nodes that were unusable and have no span of their own. Of several reports on one node, the last reason counts. */
+export function markSkipped(
+  span: Span,
+  nodes: readonly ReportedNode[],
+  called: ReadonlyMap<string, unknown>,
+): void {
+  const skipped = new Map<string, string>();
+  for (const { node, skipped: why } of nodes)
+    if (why !== undefined && !called.has(node)) skipped.set(node, `${node} ${why}`);
+  span.attributes['circlet.skipped'] = skipped.size > 0 ? [...skipped.values()] : undefined;
 }
 
 export function callName(

@@ -89,7 +89,7 @@ describe('request traces', () => {
     // Only once: a resent message gets a span of its own.
     expect(traces.traceFor({ kind: 'heartbeat', id: 5, sentMs: 0 })).toBeUndefined();
     emit({ type: 'replied', sent: sentRequest(5, 'a', read, 'busy') });
-    emit({ type: 'settled', result: 'met' });
+    emit({ type: 'settled', result: 'met', nodes: [] });
     emit({ type: 'over' });
     const [call, operation] = spans();
     expect(operation).toMatchObject({ name: 'read', parent: parent.spanId });
@@ -99,6 +99,15 @@ describe('request traces', () => {
     });
     expect(call).toMatchObject({ name: 'read a', status: 'busy' });
     expect(call?.attributes).toMatchObject({ 'circlet.replica.role': 'owner', 'circlet.outcome': 'busy' });
+  });
+
+  it('a failed operation names a node that fell silent before it was asked, and not one that has a span', () => {
+    const nodes = report.nodes.map((each) => ({ ...each, skipped: 'silent' as const }));
+    emit({ type: 'begun', report });
+    for (const [id, node] of ['a', 'b'].entries()) emit({ type: 'sent', sent: sentRequest(id, node, read) });
+    emit({ type: 'settled', result: 'quorum_unavailable', nodes });
+    emit({ type: 'over' });
+    expect(spans().at(-1)?.attributes['circlet.skipped']).toEqual(['c silent']);
   });
 
   it('the span of a hint names the fallback, and the owner unless the topology has changed since', () => {
@@ -126,7 +135,7 @@ describe('request traces', () => {
     emit({ type: 'begun', report });
     emit({ type: 'sent', sent: sentRequest(5, 'a', read) });
     emit({ type: 'sent', sent: sentRequest(6, 'c', read) });
-    emit({ type: 'settled', result: 'met' });
+    emit({ type: 'settled', result: 'met', nodes: [] });
     traces.onResponse(1);
     emit({ type: 'replied', sent: sentRequest(5, 'a', read, 'expired') });
     emit({ type: 'over' });
@@ -148,7 +157,7 @@ describe('request traces', () => {
     { code: 'precondition_failed', event: undefined, status: undefined },
   ] as const)('an operation’s span records its result: $code', ({ code: result, event, status }) => {
     emit({ type: 'begun', report });
-    emit({ type: 'settled', result });
+    emit({ type: 'settled', result, nodes: [] });
     emit({ type: 'over' });
     const [span] = exporter.getFinishedSpans();
     expect(span?.events[0]?.name).toEqual(event);
@@ -171,7 +180,7 @@ describe('request traces', () => {
 
   it('read repair is a separate trace, linked to the read', () => {
     emit({ type: 'begun', report });
-    emit({ type: 'settled', result: 'met' });
+    emit({ type: 'settled', result: 'met', nodes: [] });
     emit({ type: 'sent', sent: sentRequest(7, 'a', merge) });
     emit({ type: 'replied', sent: sentRequest(7, 'a', merge, 'busy') });
     emit({ type: 'over' });

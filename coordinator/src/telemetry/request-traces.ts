@@ -10,7 +10,7 @@ import type { Tracer } from '@circlet/otel/traces/tracing.ts';
 import type { HostObserver } from '@circlet/shared/host/observer.ts';
 import type { Message, MessageOf } from '@circlet/shared/protocol/message.ts';
 import { SpanKind } from '@opentelemetry/api';
-import type { OperationReport, SentRequest, OperationEvent } from '../core/rpc/report.ts';
+import type { OperationReport, ReportedNode, SentRequest, OperationEvent } from '../core/rpc/report.ts';
 import { outcomeName } from '../core/rpc/build-report.ts';
 import { InFlight } from '../core/rpc/in-flight.ts';
 import { TRACED_LATE_MS } from '../core/rpc/operations.ts';
@@ -18,6 +18,7 @@ import { callRecord } from '../core/rpc/trace-buffer.ts';
 import {
   callAttributes,
   callName,
+  markSkipped,
   markUnanswered,
   operationName,
   quorumAttributes,
@@ -81,6 +82,7 @@ export class RequestTraces implements HostObserver<unknown, unknown> {
         break;
       case 'settled':
         operation.isMet = true;
+        operation.nodes.push(...event.nodes);
         settle(operation.span, event.result);
         break;
       case 'restarted':
@@ -138,6 +140,7 @@ export class RequestTraces implements HostObserver<unknown, unknown> {
     return {
       span,
       report,
+      nodes: [...report.nodes],
       isReportCurrent: true,
       calls: new Map(),
       attempts: new Map(),
@@ -183,7 +186,8 @@ export class RequestTraces implements HostObserver<unknown, unknown> {
     return true;
   }
 
-  private end({ span, calls, repair }: TracedOperation): void {
+  private end({ span, nodes, attempts, calls, repair }: TracedOperation): void {
+    markSkipped(span, nodes, attempts);
     for (const call of calls.values()) this.endUnanswered(call);
     if (repair !== undefined) this.tracer.end(repair);
     this.tracer.end(span);
@@ -211,6 +215,8 @@ interface TracedRequest {
 interface TracedOperation {
   readonly span: Span;
   readonly report: OperationReport;
+  /** The nodes as they were when it began, followed by what they were when it fell short of its quorum. */
+  readonly nodes: ReportedNode[];
   /** False once the operation has restarted under a topology that may have other owners. */
   isReportCurrent: boolean;
   /** The requests without a reply, by message id. */

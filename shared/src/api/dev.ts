@@ -85,6 +85,7 @@ export interface TraceSummary {
   readonly spans: number;
   readonly failedSpans: number;
   readonly hasHint: boolean;
+  readonly isDegraded: boolean;
 }
 
 export interface TraceList {

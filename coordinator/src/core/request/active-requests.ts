@@ -15,6 +15,7 @@ import type { OperationReport, ResultCode, OperationSubject } from '../rpc/repor
 import type { CoordinatorCycle } from '../cycle.ts';
 import { type Origin, type RequestOrigin, tracedFor } from './origin.ts';
 import { majorityOfOwners, downAfterOf } from './quorum.ts';
+import { traceWait } from './traced-wait.ts';
 
 /** N until a topology is known. It appears only in the failure that says so. */
 const DEFAULT_REPLICAS = 3;
@@ -127,8 +128,24 @@ export class ActiveRequests {
       smallWrites.add(tenant, bytes);
       reservation.start(() => smallWrites.add(tenant, -bytes));
     } else {
-      this.dispatcher.reserve(tenant, reservation, 'write');
+      this.dispatcher.reserve(tenant, this.traced(origin, reservation), 'write');
     }
+  }
+
+  /** Adds the wait for a large value's memory to the request's trace. */
+  private traced(origin: Origin, reservation: Reservation): Reservation {
+    const sinceMs = this.cycle.nowMs;
+    return {
+      ...reservation,
+      start: (release) => {
+        traceWait(this.cycle, origin, 'memory', sinceMs);
+        reservation.start(release);
+      },
+      refuse: () => {
+        traceWait(this.cycle, origin, 'memory', sinceMs);
+        reservation.refuse();
+      },
+    };
   }
 
   overloaded(outcome: Outcome | undefined): Failure {
@@ -164,7 +181,7 @@ export class ActiveRequests {
     if (this.cycle.nowMs >= deadlineMs)
       done?.(new Failed({ code: 'timeout', need, got: 0, from: 'any', outcome: undefined }));
     else if (isExempt) start(undefined);
-    else this.dispatcher.reserve(tenant, { bytes, deadlineMs, start, refuse }, 'read');
+    else this.dispatcher.reserve(tenant, this.traced(origin, { bytes, deadlineMs, start, refuse }), 'read');
   }
 
   /** Starts a read operation. `bytes` is the memory reserved for a large row. */
@@ -235,7 +252,7 @@ export class ActiveRequests {
    * requests.
    */
   recordResult(request: Origin, operation: Operation, subject: OperationSubject, result: ResultCode): void {
-    this.operations.settle(operation, result);
+    this.operations.settle(operation, subject, result);
     if (request === 'internal') return;
     const isFailed =
       result !== 'met' && result !== 'degraded' && result !== 'oversize' && result !== 'declined';

@@ -107,6 +107,8 @@ export type OperationEvent =
       readonly type: 'settled';
       readonly operation: number;
       readonly result: ResultCode;
+      /** Unless the quorum was met, the nodes as they are now. One may have fallen silent before its turn came. */
+      readonly nodes: readonly ReportedNode[];
     }
   | { readonly kind: 'operationEvent'; readonly type: 'over'; readonly operation: number }
   /** The operation restarted under a new topology. */

@@ -62,6 +62,10 @@ export function operationRecord(
   return { does, describe, calls: [], beganMs, settled: undefined, endedMs: undefined };
 }
 
+export function waitRecord(target: string, beganMs: number, endedMs: number): OperationRecord {
+  return { ...operationRecord(`wait for ${target}`, beganMs), endedMs };
+}
+
 export function callRecord({ node, request, sentMs, deadlineMs }: SentRequest): CallRecord {
   return {
     node,

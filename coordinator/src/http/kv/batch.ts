@@ -138,6 +138,7 @@ export class BatchHandler {
       monotonicMs() + quorumFor(NO_QUORUM_DEFAULTS).timeoutMs,
     );
     const results = await run.runAll(operations).finally(() => share.release());
+    request.isDegraded = run.isDegraded;
     request.operations = results.map((result, at) => ({
       op: run.valid[at]?.op,
       bucket: run.valid[at]?.bucket,
@@ -193,6 +194,8 @@ class BatchRun {
   readonly valid: (BatchOperation | undefined)[] = [];
   private readonly options: BatchOptions;
   private readonly share: CapacityShare;
+  /** Whether any result is. */
+  isDegraded = false;
   private readonly client: Client;
   private readonly principal: Principal;
   private readonly isRetry: boolean;
@@ -434,6 +437,7 @@ class BatchRun {
     const bytes = representation.parts.reduce((sum, { value }) => sum + value.length, 0);
     if (representation.status === 404) return new Failed(NOTHING_STORED, { context: representation.token });
     const json = valueJson(representation);
+    this.isDegraded ||= result.isPartial === true;
     return this.counted(result.isPartial === true ? { ...json, degraded: true } : json, bytes);
   }
 

@@ -77,7 +77,7 @@ export class KeyListHandler {
     request.isIncomplete = page.missing.size > 0;
     request.demands = [{ bucket: name, weight: page.weight }];
     const reply = page.reply(name, params.end === '' ? EMPTY_END_WARNING : undefined);
-    return page.isDegraded ? asDegraded(reply) : reply;
+    return page.isDegraded ? asDegraded(request, reply) : reply;
   }
 }
 

@@ -117,7 +117,7 @@ export class ObjectHandler {
       this.conditionalResponse(conditions, result) ??
       (isSingle ? conflictResponse(result) : undefined) ??
       this.respond(request, key, result);
-    return withExplanation(request, reports, markedIfPartial(result, response));
+    return withExplanation(request, reports, markedIfPartial(request, result, response));
   }
 
   async put(request: HttpRequest): Promise<HandlerResult> {
@@ -156,7 +156,7 @@ export class ObjectHandler {
       isRetry: head.replaces && isRetry(request),
       reports: head.reports,
     });
-    const response = markedIfPartial(result, this.respond(request, key, result));
+    const response = markedIfPartial(request, result, this.respond(request, key, result));
     if (latest.mayOverwrite && result.kind === 'done')
       response.headers['Circlet-Reconcile'] = LAST_WRITE_WINS;
     const warned = withWarning(metaWarning(meta), withExplanation(request, head.reports, response));
@@ -302,8 +302,10 @@ function authorize({ principal }: HttpRequest, right: Right, key: FullKey): void
   principal.authorize(right, bucketOf(key));
 }
 
-function markedIfPartial(result: ObjectResult, response: HandlerResult): HandlerResult {
-  return result.kind === 'representation' && result.isPartial === true ? asDegraded(response) : response;
+function markedIfPartial(request: HttpRequest, result: ObjectResult, response: HandlerResult): HandlerResult {
+  return result.kind === 'representation' && result.isPartial === true
+    ? asDegraded(request, response)
+    : response;
 }
 
 function afterWait(quorum: Quorum, rules: BucketRules): Quorum {

@@ -24,6 +24,7 @@ import { type Reply, uncachedReply } from '../reply.ts';
 import type { HttpRequest } from '../request.ts';
 import { type OpenWatches, SHUTTING_DOWN } from '../watch/open-watches.ts';
 import { lockValueOf, renewedValueOf } from './value-headers.ts';
+import { waitFor } from '../../telemetry/waits.ts';
 
 export interface LockHandlerOptions {
   readonly port: Pick<CoordinatorPort, 'lock' | 'cluster'>;
@@ -123,7 +124,7 @@ export class LockHandler {
     const timer = setInterval(check, HEARTBEAT_MS);
     try {
       call = this.begin(name, close === undefined ? { ...action, waitMs: 0 } : action);
-      const { result, queuedMs = 0 } = await call.response;
+      const { result, queuedMs = 0 } = await waitFor('lock', call.response);
       request.waitedMs = queuedMs;
       if (result.kind === 'held' && ending !== undefined) throw ending;
       return result;

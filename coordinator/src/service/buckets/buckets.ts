@@ -22,6 +22,7 @@ import {
   type Registry,
 } from './registry.ts';
 import type { Client, CoordinatorPort } from '../port.ts';
+import { waitFor } from '../../telemetry/waits.ts';
 
 /** A bucket's properties in the form that request handlers use. */
 export interface BucketRules {
@@ -115,9 +116,10 @@ export class Buckets {
   async rulesFor(key: FullKey, use: 'read' | 'write', timeoutMs = TIMEOUT_MS_DEFAULT): Promise<BucketRules> {
     const { monotonicMs } = this.options;
     const beganMs = monotonicMs();
-    let problem = this.isStale ? await this.refreshWithin(timeoutMs) : undefined;
+    let problem = this.isStale ? await waitFor('properties', this.refreshWithin(timeoutMs)) : undefined;
     // That refresh may have begun before the change.
-    if (problem === undefined && this.isOutdated) problem = await this.refreshWithin(timeoutMs);
+    if (problem === undefined && this.isOutdated)
+      problem = await waitFor('properties', this.refreshWithin(timeoutMs));
     if (problem !== undefined) throw new Refused(withoutProperties(problem, use));
     return { ...this.lookUp(key), waitedMs: Math.max(0, monotonicMs() - beganMs - GRACE_MS) };
   }
@@ -173,7 +175,8 @@ export class Buckets {
    */
   async change(bucket: string, change: BucketChange, client?: Client): Promise<BucketEntry> {
     const apply = (): Promise<BucketEntry> => this.apply(bucket, change, client);
-    const applied = this.lastChanges.get(bucket)?.then(apply, apply) ?? apply();
+    const previous = this.lastChanges.get(bucket);
+    const applied = previous === undefined ? apply() : waitFor('properties', previous).then(apply, apply);
     this.lastChanges.set(bucket, applied);
     try {
       return await applied;

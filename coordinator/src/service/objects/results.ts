@@ -8,6 +8,7 @@ import type { ClientResponse } from '../../core/responses.ts';
 import { problemOf, reportsOfFailure } from '../problems.ts';
 import { CorruptValueError, type Representation, represent, representLast } from '../representation.ts';
 import type { ObjectGet, ObjectResult, ReadOutcome, ObjectServiceOptions } from './contract.ts';
+import { waitFor } from '../../telemetry/waits.ts';
 
 /**
  * Converts a read into its representation, resolving siblings as the bucket specifies. Only a reconciler
@@ -98,7 +99,7 @@ async function applyReconciler(
   const { parts, etag, token } = representation;
   // Without an ETag, some siblings were omitted. Without a token, the next write could not replace them.
   if (etag === undefined || token === undefined) return { ...representation, unmerged: 'too_large' };
-  const merged = (await reconcile(key, parts)) ?? 'threw';
+  const merged = (await waitFor('reconciler', Promise.resolve(reconcile(key, parts)))) ?? 'threw';
   if (typeof merged === 'string') return { ...representation, unmerged: merged };
   return {
     ...representation,
