@@ -23,3 +23,8 @@ export function bitFlips(bytes: Uint8Array, length = bytes.length): readonly Uin
     bytes.map((byte, at) => (at === bit >> 3 ? byte ^ (1 << (bit & 7)) : byte)),
   );
 }
+
+/** Returns a copy of `bytes` with the lowest bit of one byte flipped. A negative `at` counts from the end. */
+export function flipped(bytes: Uint8Array, at: number): Uint8Array {
+  return bytes.with(at, (bytes.at(at) as number) ^ 1);
+}

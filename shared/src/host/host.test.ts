@@ -1,5 +1,6 @@
 import * as fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
+import { flipped } from '../../testing/corruption.ts';
 import { contentOf, withChecksum } from '../../testing/frames.ts';
 import { CHECKSUM_BYTES } from '../protocol/frame-checksum.ts';
 import { FRAME_BYTES_MAX } from '../protocol/limits.ts';
@@ -579,7 +580,7 @@ describe('foreign and malformed frames', () => {
     ['empty', new Uint8Array(0), { reason: 'truncated' }],
     ['cut short', good.subarray(0, -10), { reason: 'truncated' }],
     ['with trailing bytes', Uint8Array.of(...good, 7), { reason: 'checksum mismatch' }],
-    ['with a flipped bit', good.with(-10, (good.at(-10) as number) ^ 1), { reason: 'checksum mismatch' }],
+    ['with a flipped bit', flipped(good, -10), { reason: 'checksum mismatch' }],
     ['above the size limit', new Uint8Array(2_000_000), { reason: 'frame too large' }],
   ])('a bad frame (%s) is counted and none of its messages is handled', (_, bytes, fields) => {
     const rig = new Rig().started();

@@ -2,7 +2,7 @@
 
 import * as fc from 'fast-check';
 import { expect, it } from 'vitest';
-import { bitFlips, readOrRefusal } from '../../testing/corruption.ts';
+import { bitFlips, flipped, readOrRefusal } from '../../testing/corruption.ts';
 import { contentOf } from '../../testing/frames.ts';
 import { anyHeader, anyKinds, anyMessage } from '../../testing/messages.ts';
 import { sampleOf } from '../../testing/sample.ts';
@@ -32,7 +32,7 @@ it('a frame is refused whichever of its bits has flipped', async () => {
   await fc.assert(
     fc.property(frames, (frame) => {
       expect(isRefused(frame)).toBe(false);
-      expect(bitFlips(frame).findIndex((flipped) => !isRefused(flipped))).toBe(-1);
+      expect(bitFlips(frame).findIndex((each) => !isRefused(each))).toBe(-1);
     }),
     { numRuns: 30 },
   );
@@ -50,8 +50,7 @@ it.each([
 ])('a frame with no room for more %s has a checksum too', (_, messages) => {
   const frame = frameOf(HEADER, messages);
   expect(decodeFrame(frame).messages[0]).toEqual(messages[0]);
-  const flipped = frame.with(-10, (frame.at(-10) as number) ^ 1);
-  expect(() => decodeFrame(flipped)).toThrow('checksum mismatch');
+  expect(() => decodeFrame(flipped(frame, -10))).toThrow('checksum mismatch');
 });
 
 it('a frame of the last release is read, even if it ends in a value that looks like a checksum', () => {

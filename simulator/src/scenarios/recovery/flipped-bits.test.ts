@@ -3,6 +3,7 @@
 
 import { FrameBuilder } from '@circlet/shared/protocol/frame.ts';
 import type { Message, MessageKind } from '@circlet/shared/protocol/message.ts';
+import { flipped } from '@circlet/shared/testing/corruption.ts';
 import { locate } from '@circlet/storage/core/hints/hint-ledger.ts';
 import { describe, expect, it } from 'vitest';
 import { Frame } from '../../world/tap.ts';
@@ -37,11 +38,11 @@ function replaceDisk(world: World, node: string) {
 }
 
 const damage = (story: Story, node: string) => story.world.damageValue(node, 'rows', locate(story.key));
-const flipLast = (bytes: Uint8Array) => bytes.with(-1, (bytes.at(-1) as number) ^ 1);
+const flipLast = (bytes: Uint8Array) => flipped(bytes, -1);
 
 describe('a bit that flips on the bus', () => {
   it.each([
-    ['value', (_: Story) => Buffer.from(VALUE)],
+    ['value', () => Buffer.from(VALUE)],
     ['key', (story: Story) => Buffer.from(story.key)],
   ])('a refill fetches a row again whose %s was damaged on the way', (_, bytesOf) => {
     const story = withValue();

@@ -13,6 +13,7 @@ import {
   type UnsyncedCommit,
 } from '@circlet/storage/core/store/store.ts';
 import type { ScanStops } from '@circlet/storage/core/store/scan-stops.ts';
+import { flipped } from '@circlet/shared/testing/corruption.ts';
 import { assert } from '@circlet/shared/assert.ts';
 import { equalBytes, latin1 } from '@circlet/shared/codec/bytes.ts';
 import type { Filler } from './filler.ts';
@@ -314,7 +315,7 @@ export class FaultyStore implements Store {
     const found = this.engine.get(table, at);
     assert(found.kind === 'found', 'the entry to damage exists');
     this.engine.begin();
-    this.engine.put(table, at, found.value.with(-1, (found.value.at(-1) as number) ^ 1));
+    this.engine.put(table, at, flipped(found.value, -1));
     this.engine.commit();
   }
 
