@@ -53,24 +53,12 @@ const NO_ROCKSDB: Forbidden = {
   message: 'RocksDB stays in storage/src/rocksdb. Use the interfaces in storage/src/engines.',
 };
 
-const NO_ZLIB_CRC32 = {
-  regex: '^node:zlib$',
-  importNames: ['crc32'],
-  message: 'It can abort the process. Use shared/src/hash/crc32.ts.',
-};
-
-const NO_BUFFER_COMPARE = {
-  object: 'Buffer',
-  property: 'compare',
-  message: 'It can abort the process, as shared/src/hash/crc32.ts explains. Use compareBytes.',
-};
-
 function forbidImports(...patterns: Forbidden[]): DummyRuleMap {
   return allowEnginesAndForbid(NO_SQLITE, NO_ROCKSDB, ...patterns);
 }
 
 function allowEnginesAndForbid(...patterns: Forbidden[]): DummyRuleMap {
-  return { 'no-restricted-imports': ['error', { patterns: [NO_ZLIB_CRC32, ...patterns] }] };
+  return { 'no-restricted-imports': ['error', { patterns }] };
 }
 
 /** Returns a pattern for text that does not begin with `prefix`. The linter's regular expressions cannot look ahead. */
@@ -170,7 +158,7 @@ export default defineConfig({
     'import/no-cycle': 'error',
     'import/no-unassigned-import': [
       'error',
-      { allow: ['**/*.css', '**/require-node.mjs', 'reflect-metadata'] },
+      { allow: ['**/*.css', '**/require-node.mjs', '**/no-fast-calls.mjs', 'reflect-metadata'] },
     ],
     eqeqeq: 'error',
     'no-underscore-dangle': 'off',
@@ -187,10 +175,6 @@ export default defineConfig({
       files: [`${workspace}/src/**/*.{ts,tsx}`],
       rules: forbidImports(...ladder(workspace)),
     })),
-    {
-      files: ['{storage,coordinator,simulator}/src/**/*.ts'],
-      rules: { 'no-restricted-properties': ['error', NO_BUFFER_COMPARE] },
-    },
     // The command reads a file of settings, and words the errors of files, as the servers do.
     {
       files: ['cli/src/main.ts', 'cli/src/output/failure.ts', 'cli/src/support/token-source.ts'],

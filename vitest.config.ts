@@ -111,6 +111,8 @@ export default defineConfig({
       test: {
         name,
         env: { KUBECONFIG: devNull },
+        // See shared/bin/no-fast-calls.mjs.
+        execArgv: ['--no-turbo-fast-api-calls'],
         fsModuleCache: true,
         setupFiles: SETUP,
         ...test,

@@ -1,5 +1,6 @@
 import module from 'node:module';
 import { fileURLToPath } from 'node:url';
+import './no-fast-calls.mjs';
 
 // Deno and Bun claim a Node version that says little about what they can run.
 if (!process.versions.deno && !process.versions.bun) {

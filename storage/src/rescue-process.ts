@@ -1,3 +1,4 @@
+import '@circlet/shared/bin/no-fast-calls.mjs';
 import { writeSync } from 'node:fs';
 import { join } from 'node:path';
 import { Worker } from 'node:worker_threads';

@@ -1,3 +1,4 @@
+import '@circlet/shared/bin/no-fast-calls.mjs';
 import { mkdirSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';

@@ -112,10 +112,3 @@ it.each([
 it('the linter accepts clean code in the deterministic folders', () => {
   for (const file of PURE) expect(lint(file, 'export const x = 1;\n')).toContain('0 warnings and 0 errors');
 });
-
-it.each([
-  "import { crc32 } from 'node:zlib';\nexport const x = crc32('');",
-  'export const x = Buffer.compare(Buffer.alloc(1), Buffer.alloc(1));',
-])('a pod may not use a function of Node that can abort it: %j', (source) => {
-  expect(lint('storage/src/sqlite/lint-probe.ts', source)).toContain('It can abort the process');
-});

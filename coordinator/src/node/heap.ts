@@ -5,8 +5,7 @@ import { IS_NODE } from './other-runtimes.ts';
  * Keeps the heap small under load. The old generation is collected when it has doubled, not quadrupled.
  * Pretenuring is off, because V8 would treat spans as long-lived while they wait for export.
  *
- * Call it once the listeners are up. On the command line, these flags would make V8 reject the code cache of
- * Node's own modules, whose compilation takes a third of the startup time. V8 reads these flags when it
+ * Call it once the listeners are up: V8 rejects the code cache of modules that load after a flag has changed. V8 reads these flags when it
  * uses them, so they can be set late. That does not hold for the memory reducer's: V8 aborts if one changes while any
  * thread is amid its idle collections, so `bin/coordinator.mjs` turns it off.
  */

@@ -1,3 +1,4 @@
+import '@circlet/shared/bin/no-fast-calls.mjs';
 import { Worker } from 'node:worker_threads';
 import { type Accepted, type FailedCheck, check } from './check.ts';
 import type { Merge } from './contract.ts';

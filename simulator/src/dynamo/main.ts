@@ -1,3 +1,4 @@
+import '@circlet/shared/bin/no-fast-calls.mjs';
 import { play, SCENARIOS, UsageError } from './play.ts';
 
 const USAGE = [
