@@ -4,6 +4,7 @@ import { historyOf } from '@circlet/shared/causality/history.ts';
 import type { KeyState, Sibling, WriteId } from '@circlet/shared/causality/key-state.ts';
 import { digestOf, encodeState } from '@circlet/shared/causality/state-codec.ts';
 import { latin1 } from '@circlet/shared/codec/bytes.ts';
+import { crc32 } from '@circlet/shared/hash/crc32.ts';
 import { sipKey } from '@circlet/shared/hash/siphash.ts';
 import { NO_DIGEST, NO_STATE } from '@circlet/shared/protocol/coordinator-node/replica.ts';
 import type { PreferenceList } from '@circlet/shared/ring/preference-list.ts';
@@ -261,7 +262,7 @@ export const idOf = (letter: string): WriteId => letter.padEnd(16, '.');
 export function sibling(letter: string, node: string, counter = 1, bytes = 3): Sibling {
   const body = new Uint8Array(bytes).fill(letter.charCodeAt(0));
   const dots = [dotOf(node, counter)];
-  return { writeId: idOf(letter), dots, deleted: false, writtenAtMs: 7, check: letter.charCodeAt(0), body };
+  return { writeId: idOf(letter), dots, deleted: false, writtenAtMs: 7, check: crc32(body), body };
 }
 
 export function stateWith(...siblings: readonly Sibling[]): KeyState {

@@ -182,24 +182,6 @@ describe('a storage node', () => {
     expect(second.logged.filter(({ level }) => level === 'alarm')).toEqual([]);
   });
 
-  // @rule 65
-  it('a storage node takes a sound row with a damaged value for a corrupt one', async () => {
-    const dataDir = join(directory, 'damaged-value');
-    const first = await startPod(dataDir);
-    await first.coordinator.handshake();
-    await first.coordinator.lead(1);
-    const { state } = must(first.pod.peek(KEY), 'the pod has the key');
-    stop(first);
-    const store = new SqliteStore({ path: join(dataDir, STORE_FILE), cacheKiB: 1024 });
-    const siblings = state.siblings.map((each) => ({ ...each, body: each.body.with(0, 0) }));
-    fill(store, [KEY], { ...state, siblings });
-    store.close();
-    const second = await startPod(dataDir);
-    await second.coordinator.handshake();
-    expect(await second.coordinator.writes()).toEqual([]);
-    expect(second.logged).toContainEqual(expect.objectContaining({ level: 'alarm', event: 'row_suspect' }));
-  });
-
   it('a stopping storage node responds to the requests it has already received', async () => {
     const node = await startPod(join(directory, 'queued'));
     await node.coordinator.handshake();

@@ -8,10 +8,10 @@ import {
   type ScanLimits,
   type Locator,
   LOG_BLOCK_BYTES,
-  rowsAt,
   type Store,
   type Table,
 } from '../src/core/store/store.ts';
+import { rowsAt } from '../src/core/transfer/positions.ts';
 
 /** A storage engine under test. Every engine must pass the suite in {@link conforms}. */
 export interface Engine {

@@ -1,4 +1,4 @@
-import { crc32 } from '@circlet/shared/hash/crc32.ts';
+import { matchesChecksum } from '@circlet/shared/causality/value-checksum.ts';
 import { contextOfSome } from '@circlet/shared/causality/context.ts';
 import { isExpired, secondsLeft, siblingsAsOf } from '@circlet/shared/causality/expiry.ts';
 import { expiryOf } from '@circlet/shared/causality/ttl.ts';
@@ -177,7 +177,7 @@ export function partOf(sibling: Sibling, etag: string, atMs: number): Part {
   const { deleted, writtenAtMs, check, body } = sibling;
   // The checksum dates from when the body entered the cluster, so it detects corruption on any disk or link
   // since then.
-  if (crc32(body) !== check) throw new CorruptValueError('a body does not match its checksum');
+  if (!matchesChecksum(body, check)) throw new CorruptValueError('a body does not match its checksum');
   if (deleted) return { etag, deleted, writtenAtMs, contentType: '', meta: NO_META, value: body };
   const { contentType, meta, value } = decodeBody(body);
   const expiresAtMs = expiryOf(sibling);

@@ -2,6 +2,7 @@ import { type SupersededIds, compact, isAmong, isSuperseded, unionOfSorted } fro
 import { type Dot, compareDots } from './dot.ts';
 import { mergedTtl, type PackedTtl } from './ttl.ts';
 import { covers, emptyHistory, hasDot, type History, historyOf, union } from './history.ts';
+import { matchesChecksum } from './value-checksum.ts';
 import type { WriteId } from './write-id.ts';
 
 export { isAmong, sortedIds } from './superseded-ids.ts';
@@ -57,7 +58,7 @@ export interface Sibling {
   readonly writtenAtMs: number;
   /** The time to live, after which the value reads as a tombstone. Undefined if it never expires. */
   readonly packedTtl?: PackedTtl | undefined;
-  /** CRC-32 of the body, computed when it enters the cluster and verified when it leaves. */
+  /** CRC-32 of the body, computed when it enters the cluster (`value-checksum.ts`). */
   readonly check: number;
   /** Content type, metadata and value; replicas never look inside. */
   readonly body: Uint8Array;
@@ -198,14 +199,20 @@ function pair(
 /**
  * Joins two copies of one write, keeping the dots of both. One coordinator's attempts are otherwise equal. A
  * client's retry can differ, and every replica must keep the same copy, so the smaller (time, checksum, TTL)
- * wins. The TTL of a touch is merged by itself (rule 33).
+ * wins. The TTL of a touch is merged by itself (rule 33), and an intact body replaces a damaged one (rule 65).
  */
 function joinCopies(left: Sibling, right: Sibling): Sibling {
   const kept = prefersLeft(left, right) ? left : right;
   const dots = joinDots(left.dots, right.dots);
   const packedTtl = mergedTtl(kept, kept === left ? right : left);
-  const isSame = dots.length === kept.dots.length && packedTtl === kept.packedTtl;
-  return isSame ? kept : { ...kept, dots, packedTtl };
+  const body = kept.deleted ? kept.body : (intactBody(kept.check, left, right) ?? kept.body);
+  const isSame = dots.length === kept.dots.length && packedTtl === kept.packedTtl && body === kept.body;
+  return isSame ? kept : { ...kept, dots, packedTtl, body };
+}
+
+function intactBody(check: number, left: Sibling, right: Sibling): Uint8Array | undefined {
+  if (matchesChecksum(left.body, check)) return left.body;
+  return matchesChecksum(right.body, check) ? right.body : undefined;
 }
 
 function prefersLeft(left: Sibling, right: Sibling): boolean {
@@ -262,6 +269,11 @@ export function findWrite(state: KeyState, writeId: WriteId): Sibling | undefine
  */
 export function knowsWrite(state: KeyState, writeId: WriteId): boolean {
   return findWrite(state, writeId) !== undefined || isAmong(state.supersededIds, writeId);
+}
+
+/** Returns whether a value fails its checksum. The digest does not show that, because it covers only the heads. */
+export function hasDamagedValue({ siblings }: KeyState): boolean {
+  return siblings.some(({ deleted, body, check }) => !deleted && !matchesChecksum(body, check));
 }
 
 export function liveSiblings(state: KeyState): readonly Sibling[] {

@@ -1,7 +1,6 @@
 import { decodedTtl } from './ttl.ts';
 import { assert } from '../assert.ts';
 import { DecodeError, Reader, Writer } from '../codec/bytes.ts';
-import { crc32 } from '../hash/crc32.ts';
 import { type SipKey, siphash } from '../hash/siphash.ts';
 import { BODY_BYTES_MAX, DOTS_PER_WRITE_MAX } from '../protocol/limits.ts';
 import { compareDots, type Dot } from './dot.ts';
@@ -87,7 +86,7 @@ export function decodeState(bytes: Uint8Array): KeyState {
 }
 
 /** What a sibling's head says about its value. The bodies end the encoding, in the order of the heads. */
-export type SiblingOutline = Pick<Sibling, 'deleted' | 'writtenAtMs' | 'packedTtl' | 'check'> & {
+export type SiblingOutline = Pick<Sibling, 'deleted' | 'writtenAtMs' | 'packedTtl'> & {
   readonly bodyBytes: number;
 };
 
@@ -111,42 +110,10 @@ export function outlineOf(bytes: Uint8Array): readonly SiblingOutline[] {
     skipVarints(reader, 2 * reader.varint());
     const writtenAtMs = reader.varint();
     const packedTtl = (flags & EXPIRES) !== 0 ? decodedTtl(reader.varint()) : undefined;
-    const check = reader.u32();
-    outlines[i] = {
-      deleted: (flags & DELETED) !== 0,
-      writtenAtMs,
-      packedTtl,
-      check,
-      bodyBytes: reader.count(1),
-    };
+    reader.skip(4);
+    outlines[i] = { deleted: (flags & DELETED) !== 0, writtenAtMs, packedTtl, bodyBytes: reader.count(1) };
   }
   return outlines;
-}
-
-/** Returns whether a sibling's value matches the checksum that its coordinator gave it. A tombstone has no value. */
-export function isIntact({ deleted, check }: Pick<Sibling, 'deleted' | 'check'>, body: Uint8Array): boolean {
-  return deleted || crc32(body) === check;
-}
-
-/** Returns whether every sibling of a valid state {@link isIntact}. */
-export function hasIntactValues(bytes: Uint8Array): boolean {
-  const outlines = outlineOf(bytes);
-  let headBytes = bytes.length;
-  for (const { bodyBytes } of outlines) headBytes -= bodyBytes;
-  const bodies = new Reader(bytes, headBytes);
-  return outlines.every((outline) => isIntact(outline, bodies.bytes(outline.bodyBytes)));
-}
-
-/** Like {@link decodeState}, for a state that another process has sent to be stored. It also refuses a damaged value. */
-export function decodeIntactState(bytes: Uint8Array): KeyState {
-  const state = decodeState(bytes);
-  for (const sibling of state.siblings) checkValue(sibling);
-  return state;
-}
-
-/** Throws {@link DecodeError} unless the value {@link isIntact}. */
-export function checkValue(sibling: Pick<Sibling, 'deleted' | 'check' | 'body'>): void {
-  if (!isIntact(sibling, sibling.body)) throw new DecodeError('a body does not match its checksum');
 }
 
 function skipVarints(reader: Reader, count: number): void {

@@ -38,6 +38,13 @@ it('a frame is refused whichever of its bits has flipped', async () => {
   );
 });
 
+it('a field whose damaged length covers the rest of its frame does not hide the checksum', () => {
+  const reply = { kind: 'mergeReply', id: 1, siblingLeft: { id: 1 } } as const;
+  // The message and the checksum after the field take 6 + 9 bytes, so a second byte of the id makes that a power of two.
+  const frame = frameOf(HEADER, [{ ...reply, id: 200 }]);
+  expect(bitFlips(frame).findIndex((each) => !isRefused(each))).toBe(-1);
+});
+
 const empty = { ...MERGE, state: new Uint8Array(100_000) };
 const largest = {
   ...MERGE,

@@ -184,7 +184,7 @@ export function readHeader(reader: Reader): FrameHeader {
 
 const TAIL_FIELDS = MESSAGE_SCHEMAS.flatMap(({ tail }) => tail);
 const FIELD_TAGS = new Set(TAIL_FIELDS.map(({ tag }) => tag));
-const AHEAD_TAGS = new Set(TAIL_FIELDS.filter(({ isAhead }) => isAhead).map(({ tag }) => tag));
+const AHEAD_FIELDS = new Map(TAIL_FIELDS.filter(({ isAhead }) => isAhead).map((field) => [field.tag, field]));
 
 /**
  * Reads the messages after a header. Throws {@link DecodeError} if any is malformed, so that none is used. Skips
@@ -194,16 +194,18 @@ function readMessages(reader: Reader): readonly Message[] {
   const messages: Values[] = [];
   /** Of the last message. Undefined if that is unknown. */
   let known: MessageSchema | undefined;
-  let ahead: { readonly tag: number; readonly body: Reader } | undefined;
+  let ahead: { readonly field: NamedField; readonly value: unknown } | undefined;
   while (reader.left > 0) {
     if (messages.length === FRAME_MESSAGES_MAX) throw new DecodeError('too many messages');
     const tag = reader.u8();
     if (tag === CHECKSUM_TAG) throw checksumMismatch();
     const length = reader.u32();
     if (tag >= FIRST_FIELD_TAG || FIELD_TAGS.has(tag)) {
-      const body = reader.slice(length);
-      if (AHEAD_TAGS.has(tag)) ahead = { tag, body };
-      else if (known !== undefined) readField(known, messages.at(-1) as Values, tag, body);
+      const field = AHEAD_FIELDS.get(tag);
+      // Read now, even if no message follows: with a damaged length, the field could hide the rest of the frame.
+      if (field !== undefined) ahead = { field, value: reader.within(length, field.schema.read) };
+      else if (known === undefined) reader.skip(length);
+      else readField(known, messages.at(-1) as Values, tag, reader.slice(length));
       continue;
     }
     known = schemaByTag(tag);
@@ -212,7 +214,8 @@ function readMessages(reader: Reader): readonly Message[] {
     } else {
       const message = reader.within(length, known.schema.read) as Values;
       message['kind'] = known.kind;
-      if (ahead !== undefined) readField(known, message, ahead.tag, ahead.body);
+      if (ahead !== undefined && known.tail.some(({ tag: own }) => own === ahead?.field.tag))
+        message[ahead.field.name] = ahead.value;
       messages.push(message);
     }
     ahead = undefined;

@@ -2,7 +2,8 @@ import { join } from 'node:path';
 import { temporaryFolder } from '@circlet/shared/testing/temporary-folder.ts';
 import { describe, expect, it, vi } from 'vitest';
 import { at, bytes, conforms, inTransaction, put } from '../../testing/store-conformance.ts';
-import { rowsAt, type Store } from '../core/store/store.ts';
+import type { Store } from '../core/store/store.ts';
+import { rowsAt } from '../core/transfer/positions.ts';
 import { RocksStore } from './rocks-store.ts';
 
 const directory = temporaryFolder();

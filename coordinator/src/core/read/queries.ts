@@ -16,7 +16,7 @@ const NO_NODES: readonly string[] = [];
  * Decides which nodes a read asks, and when. The circle widens only as far as it must:
  *
  *    R owners                    at once
- *    the other owners (spares)   a reply is late, refused, suspect or different from another, or there is no value
+ *    the other owners (spares)   a reply is late, refused, suspect, damaged or different from another, or there is no value
  *    a fallback                  for each node that is unusable, refuses, or is silent for a quarter of the timeout
  *    all that may hold the key   before the read fails or reports "not found" (it escalates)
  */
@@ -214,6 +214,14 @@ export class Queries {
   /** Escalates if the read has not yet done so. The search is done once no request is pending. */
   searchAll(env: OperationEnv): 'pending' | 'done' {
     if (this.escalatedMs === undefined) this.escalate(env);
+    return this.replies.isAnyOpen ? 'pending' : 'done';
+  }
+
+  /** Requests the state from every owner. A digest cannot tell which of them has the intact copy of a value. */
+  searchIntactCopy(env: OperationEnv): 'pending' | 'done' {
+    this.querySpares(env, 'state');
+    for (const { node, wants, failed } of this.replies.contacts)
+      if (wants === 'digest' && !failed) this.query(env, node, 'state');
     return this.replies.isAnyOpen ? 'pending' : 'done';
   }
 

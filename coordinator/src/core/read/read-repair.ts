@@ -23,7 +23,7 @@ interface RepairPlan {
 
 /**
  * Performs read repair (Dynamo, section 5): sends the merge of all states received to every owner that
- * replied with a different one, whether or not its reply was needed for the quorum.
+ * replied with a different or a damaged one, whether or not its reply was needed for the quorum.
  */
 export function readRepair(
   env: OperationEnv,
@@ -65,7 +65,7 @@ export function planRepair(
     // The state is as old as the read, and the receiver judges that age by the deadline.
     const inTime = env.nowMs < deadlineMs && env.node(node).isClockAccurate;
     const clearsSuspect = isSuspect && inTime && !isMoving && replies.haveOtherOwnersSentState(node);
-    const isBehind = reply.digest !== digest && (isSuspect || !isVacant);
+    const isBehind = reply.isDamaged || (reply.digest !== digest && (isSuspect || !isVacant));
     return clearsSuspect || isBehind ? [{ node, clearsSuspect }] : [];
   });
   return { state, to };

@@ -88,6 +88,7 @@ export class ReadOperation implements Operation {
       this.onTooFewOwners(env, verdict);
     } else if (!queries.isReporterAwaited) {
       const state = replies.merged();
+      if (replies.lacksIntactCopy(state) && queries.searchIntactCopy(env) === 'pending') return;
       if (rules.isStale(state, env.ring)) this.onStale(env);
       else if (rules.hasValue(state)) this.answer(env, state);
       else this.onNoValue(env, state);

@@ -2,6 +2,7 @@ import {
   findWrite,
   type Sibling,
   emptyState,
+  hasDamagedValue,
   type KeyState,
   merge,
   type WriteId,
@@ -42,7 +43,9 @@ interface ReplicaReply {
   readonly isHolder: boolean;
   readonly isEmptyFallback: boolean;
   readonly contextEpoch: number;
-  state: KeyState | undefined;
+  readonly state: KeyState | undefined;
+  /** A value in the state fails its checksum. The reply counts all the same, because its heads are sound. */
+  readonly isDamaged: boolean;
 }
 
 /**
@@ -114,6 +117,7 @@ export class Replies {
     if (parts.length === 1) this.addSingleAttemptFlags(parts[0] as KeyState, singleAttempt);
     // A digest that arrives after the node's state adds nothing.
     if (contact.reply?.state !== undefined && content !== 'state') return;
+    const state = parts.length > 0 ? assemble(parts) : undefined;
     contact.reply = {
       content,
       digest,
@@ -122,7 +126,8 @@ export class Replies {
       isHolder: role === 'holder',
       isEmptyFallback: role === 'stranger' && !contact.isOwner,
       contextEpoch,
-      state: parts.length > 0 ? assemble(parts) : undefined,
+      state,
+      isDamaged: state !== undefined && hasDamagedValue(state),
     };
   }
 
@@ -177,12 +182,13 @@ export class Replies {
     return this.contacts.some(({ reply }) => carriesState(reply) && reply.digest === digest);
   }
 
-  /** Whether the owners differ, a row is suspect, or a fallback holds the key. */
+  /** Whether the owners differ, a row is suspect or damaged, or a fallback holds the key. */
   get callsForRepair(): boolean {
     let digest: string | undefined;
     for (const { isOwner, reply } of this.contacts) {
       if (reply === undefined) continue;
       if (isOwner) digest ??= reply.digest;
+      if (reply.isDamaged) return true;
       if (reply.content === 'suspect' || (isOwner ? reply.digest !== digest : carriesState(reply)))
         return true;
     }
@@ -275,7 +281,7 @@ export class Replies {
   stateOfOwners(need: number): KeyState | undefined {
     for (const { reply } of this.contacts) {
       const state = reply?.content === 'absent' ? emptyState : reply?.state;
-      if (reply === undefined || state === undefined) continue;
+      if (reply === undefined || state === undefined || reply.isDamaged) continue;
       let same = 0;
       for (const { isOwner, reply: other } of this.contacts)
         if (isOwner && other?.isAuthoritative === true && !other.isHolder && other.digest === reply.digest)
@@ -292,6 +298,11 @@ export class Replies {
     for (const { reply } of this.contacts)
       if (carriesState(reply)) merged = this.mergeWith(merged, reply.state);
     return merged ?? emptyState;
+  }
+
+  /** Whether the merged state has a value of which only damaged copies have arrived. */
+  lacksIntactCopy(merged: KeyState): boolean {
+    return this.contacts.some(({ reply }) => reply?.isDamaged === true) && hasDamagedValue(merged);
   }
 
   /** Returns the replicas' copies of a write whose timestamp is later than the one that the merge kept. */

@@ -15,7 +15,6 @@ import { Overtaking } from '@circlet/storage/core/replica/overtaking.ts';
 import type { Locator } from '@circlet/storage/core/store/store.ts';
 import { isCorruption, isDiskFull, isFatalStoreError } from '../disks/disk-errors.ts';
 import type { Disk } from '../disk.ts';
-import { VerifiedStore } from '@circlet/storage/core/store/verified-store.ts';
 import { FaultyStore } from '../disks/faulty-store.ts';
 import { Hardware } from '../disks/hardware.ts';
 import { StoreUse } from '../disks/store-use.ts';
@@ -106,8 +105,7 @@ export class StoragePod extends Pod {
   }
 
   private newHost(process: Process): Host<StorageEvent, StorageTimer, never> {
-    const { name, env } = this;
-    const store = new VerifiedStore(this.store);
+    const { name, store, env } = this;
     const { options, founding, clusterKey, random } = env;
     const identity = identityOf('storage', name, random);
     const { coldReadMs } = options;

@@ -1,15 +1,7 @@
 import { must } from '@circlet/shared/assert.ts';
 import { isAtomicKey } from '@circlet/shared/atomic/key.ts';
 import { hasHold, isStaged } from '@circlet/shared/atomic/register.ts';
-import { isIntact } from '@circlet/shared/causality/state-codec.ts';
-import {
-  emptyState,
-  findWrite,
-  idsOf,
-  isEmptyState,
-  type KeyState,
-  merge,
-} from '@circlet/shared/causality/key-state.ts';
+import { emptyState, idsOf, isEmptyState, merge } from '@circlet/shared/causality/key-state.ts';
 import { DecodeError, Reader, Writer } from '@circlet/shared/codec/bytes.ts';
 import { bytes, type Infer, list, optional, struct, varint, word } from '@circlet/shared/codec/schema.ts';
 import { type SipKey, sipKey } from '@circlet/shared/hash/siphash.ts';
@@ -227,29 +219,13 @@ export function putPiece(
  * counts its own epochs.
  */
 function mergeRestored(before: Row | undefined, row: Row, digestKey: SipKey): Row {
-  const stored = before === undefined ? emptyState : stateOf(before);
-  const state = withIntactCopies({ ...stateOf(row), pruned: undefined }, stored);
-  const other = withIntactCopies(stored, state);
+  const state = { ...stateOf(row), pruned: undefined };
+  const other = before === undefined ? emptyState : stateOf(before);
   const singleAttempt = idsOf([
     ...idsInMask(state, row.singleAttempt),
     ...idsInMask(other, before?.singleAttempt ?? ''),
   ]);
   return { ...row, ...stateFields(digestKey, merge(other, state, singleAttempt).state, singleAttempt) };
-}
-
-/**
- * One node's backup can hold a damaged value, and another's the intact one. A merge looks only at their heads, and might
- * keep either. So each damaged value is first replaced by an intact copy of the same write.
- */
-function withIntactCopies(state: KeyState, source: KeyState): KeyState {
-  if (source.siblings.length === 0) return state;
-  const siblings = state.siblings.map((sibling) => {
-    const copy = isIntact(sibling, sibling.body) ? undefined : findWrite(source, sibling.writeId);
-    return copy === undefined || copy.deleted || !isIntact(copy, copy.body)
-      ? sibling
-      : { ...sibling, check: copy.check, body: copy.body };
-  });
-  return { ...state, siblings };
 }
 
 const NO_LOCAL_STATE = { own: undefined, suspectSince: undefined, changedIn: 0, ...NO_HINT_FIELDS };

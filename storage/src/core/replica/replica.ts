@@ -390,8 +390,14 @@ export function mergeInto(
   const encoded = kept === part.state ? part.encoded : undefined;
   const fields = stateFields(minter.digestKey, kept, singleAttemptIds, encoded);
   const next = nextRow(row, fields, row?.own, suspectSince, minter, hinting);
-  if (row !== undefined && sameRow(row, next)) return { kind: 'merged', doubleDots: merged.doubleDots };
+  if (row !== undefined && sameRow(row, next) && hasSameBodies(state, kept))
+    return { kind: 'merged', doubleDots: merged.doubleDots };
   return { kind: 'merged', row: next, doubleDots: merged.doubleDots };
+}
+
+/** Of two states with one digest. A merge keeps the stored body, unless that is damaged and it has an intact one. */
+function hasSameBodies(stored: KeyState, merged: KeyState): boolean {
+  return merged.siblings.every(({ body }, i) => body === stored.siblings[i]?.body);
 }
 
 function isClone(row: Row | undefined, incoming: KeyState, minter: Minter): boolean {

@@ -1,6 +1,6 @@
 import { assert } from '@circlet/shared/assert.ts';
-import { emptyState, type KeyState } from '@circlet/shared/causality/key-state.ts';
-import { decodeIntactState, digestOfEncoded } from '@circlet/shared/causality/state-codec.ts';
+import { emptyState, hasDamagedValue, type KeyState } from '@circlet/shared/causality/key-state.ts';
+import { decodeState, digestOfEncoded } from '@circlet/shared/causality/state-codec.ts';
 import { DecodeError, latin1 } from '@circlet/shared/codec/bytes.ts';
 import type { SipKey } from '@circlet/shared/hash/siphash.ts';
 import type { Now } from '@circlet/shared/host/machine.ts';
@@ -53,7 +53,7 @@ export interface RowObserver {
   delivered(merged: readonly MergedEntry[]): void;
   /** The row is corrupt, or replaces a corrupt row and is not repaired yet. */
   suspect(at: Locator, now: Now): void;
-  /** A lookup or a scan has come across a corrupt row. */
+  /** A lookup or a scan has come across a corrupt row, or one with a damaged value. */
   foundCorrupt(at: Locator): void;
 }
 
@@ -127,6 +127,8 @@ export class Replicas {
       this.storeMerged(cycle, 'rows', at, before, result);
       const isNew = result.kind === 'merged' && result.row !== undefined;
       const row = isNew ? result.row : before;
+      // The other owners' rows have the same digest, so nothing else would fetch them.
+      if (isNew && hasDamagedValue(part.state)) this.rows?.foundCorrupt(at);
       merged.push({ entry, prefix: at.prefix, digest: isRow(row) ? row.digest : NO_DIGEST, isNew });
     }
     return merged;
@@ -168,6 +170,8 @@ export class Replicas {
 
   private clearSuspect(cycle: Cycle, at: Locator, requestedMs: number): number | undefined {
     const before = this.find('rows', at);
+    // The row stays, because its other values and its history are sound. A write can still replace the value.
+    if (isRow(before) && hasDamagedValue(stateOf(before))) cycle.effects.push(log('alarm', 'row_lost'));
     if (!isRow(before) || before.suspectSince === undefined) return undefined;
     const nothing = { state: emptyState, requires: [] };
     const result = mergeInto(before, nothing, [], requestedMs, this.minter(cycle), NOT_A_HINT);
@@ -225,7 +229,7 @@ export class Replicas {
       checkFullKey(entry.key);
       const { at, isWriteReplica } = this.place(entry.key);
       if (!isWriteReplica) throw new DecodeError('a state of a key that this node does not replicate');
-      const state = decodeIntactState(entry.state);
+      const state = decodeState(entry.state);
       // The sender treats an acknowledged digest as proof of delivery, so the digest must match the state.
       if (
         entry.parts === 1 &&

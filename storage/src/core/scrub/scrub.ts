@@ -3,7 +3,7 @@ import { isEmptyHash, EMPTY_HASH, xor } from '@circlet/shared/merkle/hash.ts';
 import { type Range, wholeVnode } from '@circlet/shared/merkle/range.ts';
 import { LEAVES, TREE_DEPTH } from '@circlet/shared/merkle/tree.ts';
 import type { Now } from '@circlet/shared/host/machine.ts';
-import type { KeyState } from '@circlet/shared/causality/key-state.ts';
+import { hasDamagedValue, type KeyState } from '@circlet/shared/causality/key-state.ts';
 import { isPrunable } from '@circlet/shared/causality/prune.ts';
 import { decodeRow, type Row, stateOf } from '../store/row.ts';
 import { cursorAfter, type Entry, type Locator, shareUpTo, type Store, valueBytes } from '../store/store.ts';
@@ -11,7 +11,7 @@ import type { SliceSize } from '../background/job.ts';
 import { hashOf, type Trees } from '../anti-entropy/trees.ts';
 
 export interface ScrubFindings {
-  /** Positions of rows that fail their checksum, or that replaced such a row and may be incomplete. */
+  /** Positions of rows that fail their checksum, that replaced such a row and may be incomplete, or that have a damaged value. */
   readonly suspects: readonly number[];
   /** The number of leaves that lack rows which the tree still counts, with no corrupt row to explain it. */
   readonly vanished: number;
@@ -109,8 +109,11 @@ export class Scrub {
     if (this.cursor === undefined) this.passBeganMs = monoMs;
     const found = this.store.scanWithin('rows', this.cursor, { entries: limit, bytes });
     const { entries, isAll } = found;
-    for (const entry of entries)
-      if (entry.kind === 'found') this.visit(entry.at, decodeRow(entry.value), wallMs);
+    const suspects: number[] = [];
+    for (const entry of entries) {
+      const isSound = entry.kind === 'found' && this.visit(entry.at, decodeRow(entry.value), wallMs);
+      if (!isSound) suspects.push(entry.at.prefix);
+    }
     if (isAll) {
       this.hasFinishedPass = true;
       this.reapableLastPass = this.reapableThisPass;
@@ -127,16 +130,19 @@ export class Scrub {
     for (const { at } of entries) this.store.get('rows', at);
     const unindexed = entries.filter((entry) => entry.kind === 'found' && !this.store.isIndexed(entry.at));
     return {
-      suspects: entries.filter(isSuspect).map(({ at }) => at.prefix),
+      suspects,
       vanished: 0,
       unindexed: unindexed.map(({ at }) => at),
       read: { rows: entries.length, bytes: valueBytes(entries) },
     };
   }
 
-  private visit(at: Locator, row: Row, wallMs: number): void {
-    if (this.hasGarbage(at, stateOf(row), wallMs)) this.reapableThisPass++;
+  /** Returns false if the row needs repair. */
+  private visit(at: Locator, row: Row, wallMs: number): boolean {
+    const state = stateOf(row);
+    if (this.hasGarbage(at, state, wallMs)) this.reapableThisPass++;
     this.onRow?.(at, row);
+    return row.suspectSince === undefined && !hasDamagedValue(state);
   }
 
   private sum(entries: readonly Entry[]): ReadonlyMap<number, Words128> {

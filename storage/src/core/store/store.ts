@@ -188,14 +188,6 @@ export function justBefore(prefix: number): Locator | undefined {
   return prefix === 0 ? undefined : { prefix: prefix - 1, key: AFTER_ALL };
 }
 
-/** The limit of a scan that must return every row of a position. */
-export const ROWS_MAX = 2 ** 31;
-
-/** Returns all rows at a position. A peer would treat any row that is left out as absent. */
-export function rowsAt(store: Store, prefix: number): readonly Entry[] {
-  return store.rowsAt?.(prefix) ?? store.scan('rows', justBefore(prefix), ROWS_MAX, prefix + 1);
-}
-
 /** Returns the share of the ring that a scan has passed. A node's rows are spread about evenly over it. */
 export function shareUpTo(cursor: Locator | undefined): number {
   return (cursor?.prefix ?? 0) / RING_END;

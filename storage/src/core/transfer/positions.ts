@@ -9,7 +9,6 @@ import {
   cursorAfter,
   type Entry,
   justBefore,
-  ROWS_MAX,
   type ScanLimits,
   type ScanResult,
   type Store,
@@ -60,6 +59,11 @@ export function scanRange(
   return { positions: groupByPosition([...entries, ...rest]), reached: next };
 }
 
+/** Returns all rows at a position. A peer would treat any row that is left out as absent. */
+export function rowsAt(store: Store, prefix: number): readonly Entry[] {
+  return store.rowsAt?.(prefix) ?? store.scan('rows', justBefore(prefix), ROWS_MAX, prefix + 1);
+}
+
 export function groupByPosition(rows: readonly Entry[]): readonly RowGroup[] {
   const positions: { prefix: number; hash: Words128; entries: Entry[] }[] = [];
   for (const entry of rows) {
@@ -90,3 +94,5 @@ export function partsOfEntries(entries: readonly Entry[]): readonly WireStatePar
     entry.kind === 'corrupt' ? [] : partsOfRow(entry.at.key, decodeRow(entry.value)),
   );
 }
+
+const ROWS_MAX = 2 ** 31;

@@ -1,7 +1,7 @@
 import { emptyState } from '@circlet/shared/causality/key-state.ts';
 import { expect, it } from 'vitest';
-import { MemoryStore } from './memory-store.ts';
-import { rowsAt } from './store.ts';
+import { MemoryStore } from '../store/memory-store.ts';
+import { rowsAt } from './positions.ts';
 import { keysOf, putRow } from '../../../testing/rows.ts';
 
 it('rowsAt returns every row at a position, however many keys collide', () => {
