@@ -111,3 +111,23 @@ it('a release through a coordinator that has only watched the lock reads the rec
   expect(proposals.seen).toBe(1);
   expect(locks.release('r', owner)).toBe('ended');
 });
+
+it("a waiter takes its offer at once although its coordinator was reading the key for a release's repeat", () => {
+  const { locks, world, owner: former, send } = heldLock();
+  locks.release('p', former);
+  const owner = locks.granted(locks.acquire('p', 'next'));
+  const waiter = locks.queue('q', 'waiter');
+  // With a recent view of the queue, the next repeat reads only the key.
+  locks.release('q', former);
+  world.run(10);
+  // That read shows the owner, and ends after the watch has reported the offer.
+  const held = world.tap({ to: 'q', kind: 'readReply' }, 'hold');
+  const repeat = send('q', former);
+  world.run(3);
+  held.stop();
+  locks.release('p', owner);
+  world.run(10);
+  held.release();
+  expect(locks.result(repeat)?.kind).toBe('ended');
+  expect(locks.result(waiter, 10)?.kind).toBe('granted');
+});
