@@ -1,8 +1,6 @@
 import {
   decodeReceipt,
-  findReceipt,
   FINGERPRINT_BYTES,
-  type Receipt,
   RECEIPT_BYTES,
   WRITER_BYTES,
 } from '@circlet/shared/atomic/receipts.ts';
@@ -23,20 +21,24 @@ export const RELEASES_MAX = 128;
 const REPEAT_MS = 60_000;
 
 const WRITER_PREFIX = 'release';
-const WRITERS = Array.from({ length: RELEASES_MAX }, (_, slot) => WRITER_PREFIX + String.fromCodePoint(slot));
+/** A writer's last byte is its slot. */
+const SLOT_AT = WRITER_BYTES - 1;
 
 /** Returns the identity for the write that releases this holder's lock. `receipts` are those of the value that it replaces. */
 export function releaseIdentity(receipts: Uint8Array, holder: string): RequestIdentity {
-  const releases = releasesIn(receipts);
-  const taken = new Set(releases.map(({ writer }) => writer));
-  const writer = WRITERS.find((each) => !taken.has(each)) ?? (releases[0] as Receipt).writer;
-  const sequence = (findReceipt(receipts, writer)?.sequence ?? 0) + 1;
+  const offsets = offsetsOfReleases(receipts);
+  const isTaken = new Uint8Array(RELEASES_MAX);
+  for (const at of offsets) isTaken[receipts[at + SLOT_AT] as number] = 1;
+  const slot = isTaken.indexOf(0);
+  const replaced = slot < 0 ? decodeReceipt(receipts, offsets[0]) : undefined;
+  const writer = replaced?.writer ?? WRITER_PREFIX + String.fromCodePoint(slot);
+  const sequence = (replaced?.sequence ?? 0) + 1;
   return { writer, sequence, fingerprint: fingerprintOf(holder), retryForMs: REPEAT_MS };
 }
 
 /** Answers the release of a holder that the key no longer has. */
 export function resultOfLateRelease(receipts: Uint8Array, holder: string): LockResult {
-  const releases = releasesIn(receipts);
+  const releases = offsetsOfReleases(receipts).map((at) => decodeReceipt(receipts, at));
   const own = fingerprintOf(holder);
   if (releases.some(({ fingerprint, refusal }) => fingerprint === own && refusal === undefined))
     return { kind: 'ended' };
@@ -57,13 +59,16 @@ export function isOfAnotherAttempt(
   return after === undefined || !equalBytes(after.body, action.body);
 }
 
-/** Oldest first. */
-function releasesIn(receipts: Uint8Array): Receipt[] {
-  const releases = [];
-  for (let at = 0; at < receipts.length; at += RECEIPT_BYTES)
-    if (latin1(receipts, at, at + WRITER_BYTES - 1) === WRITER_PREFIX)
-      releases.push(decodeReceipt(receipts, at));
-  return releases;
+/** Oldest first. It decodes nothing, because every handover of a busy lock passes over all receipts. */
+function offsetsOfReleases(receipts: Uint8Array): number[] {
+  const offsets = [];
+  for (let at = 0; at < receipts.length; at += RECEIPT_BYTES) if (isRelease(receipts, at)) offsets.push(at);
+  return offsets;
+}
+
+function isRelease(receipts: Uint8Array, at: number): boolean {
+  for (let i = 0; i < SLOT_AT; i++) if (receipts[at + i] !== WRITER_PREFIX.charCodeAt(i)) return false;
+  return true;
 }
 
 function fingerprintOf(holder: string): string {
