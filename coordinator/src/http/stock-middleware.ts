@@ -33,5 +33,7 @@ export function shareBody({ req }: HonoContext, request: HttpRequest): void {
   };
   // Without a buffer to fill, the stream reads nothing until a middleware does.
   const body = new ReadableStream({ pull }, { highWaterMark: 0 });
-  req.raw = new Request(url, { method, headers, signal, body, duplex: 'half' });
+  // The console's tests check this file with the browser's types, which lack `duplex`.
+  const init = { method, headers, signal, body, duplex: 'half' as const };
+  req.raw = new Request(url, init);
 }
