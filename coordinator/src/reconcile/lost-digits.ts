@@ -1,4 +1,4 @@
-import { decimalOf, isLongInteger, longNumbersIn, numbersIn } from './long-numbers.ts';
+import { decimalOf, isLongInteger, longNumbersIn } from './long-numbers.ts';
 
 /** Runs the module on other texts in the place of the siblings', and returns the text of its result. */
 type MergeTexts = (texts: readonly string[]) => string;
@@ -12,7 +12,7 @@ type MergeTexts = (texts: readonly string[]) => string;
 export function losesDigits(siblings: readonly string[], result: () => string, merge: MergeTexts): boolean {
   const long = [...new Set(siblings.flatMap(longNumbersIn))];
   if (long.length === 0) return false;
-  const kept = numbersIn(result());
+  const kept = numeralsIn(result());
   const fractions = long.filter((number) => !isLongInteger(number));
   return (
     roundsFraction(fractions, siblings, kept) ||
@@ -26,7 +26,7 @@ function roundsFraction(
   kept: readonly string[],
 ): boolean {
   if (fractions.length === 0) return false;
-  const stored = new Set(siblings.flatMap(numbersIn).map(decimalOf));
+  const stored = new Set(siblings.flatMap(numeralsIn).map(decimalOf));
   const exact = new Set(kept.map(decimalOf));
   const nearest = new Set(kept.map(Number));
   return fractions.some((fraction) => {
@@ -64,7 +64,7 @@ function losesInteger(
     // A module that accepts these numbers only as `bigint`s was written for them.
     return false;
   }
-  const [wanted, found] = [numbersIn(expected), kept].map((numbers) => Map.groupBy(numbers, unsigned));
+  const [wanted, found] = [numeralsIn(expected), kept].map((numbers) => Map.groupBy(numbers, unsigned));
   return standIns
     .entries()
     .some(([digits, standIn]) => (found?.get(digits)?.length ?? 0) < (wanted?.get(standIn)?.length ?? 0));
@@ -74,6 +74,11 @@ function losesInteger(
 const STAND_IN_MAX = 9e15 - 1;
 /** A whole run of digits that is no part of a fraction. */
 const DIGITS = /(?<![\d.])\d{16,}(?![\d.eE])/g;
+
+/** Returns whatever is written like a number, also in strings and members' names: `String(id)` is as rounded as `id`. */
+function numeralsIn(text: string): readonly string[] {
+  return text.match(/-?\d+(\.\d+)?([eE][+-]?\d+)?/g) ?? [];
+}
 
 function unsigned(number: string): string {
   return number.replace('-', '');

@@ -32,6 +32,28 @@ describe('long integers', () => {
   });
 
   it.each<[string, Merge]>([
+    ['makes strings of what it has parsed', unionBy((sibling) => JSON.parse(sibling.text()).map(String))],
+    [
+      'makes names of what it has parsed',
+      (siblings) =>
+        Object.fromEntries(siblings.flatMap((each) => JSON.parse(each.text())).map((id) => [id, true])),
+    ],
+    [
+      'writes lines of what it has parsed',
+      (siblings) => siblings.flatMap((each) => JSON.parse(each.text())).join('\n'),
+    ],
+  ])('a merge that %s fails on long ids', (_, merge) => {
+    expect(() => merged(merge, '[1234567890123456781]', '[1234567890123456782]')).toThrow(LOST);
+  });
+
+  it('a module may make strings of the ids that json() gives it', () => {
+    const strings = unionBy((sibling) => (sibling.json() as unknown[]).map(String));
+    expect(merged(strings, '[1234567890123456781]', '[1234567890123456782]')).toBe(
+      '["1234567890123456781","1234567890123456782"]',
+    );
+  });
+
+  it.each<[string, Merge]>([
     ['parses the text itself', parsingUnion],
     ['converts with Number', unionBy((sibling) => (sibling.json() as unknown[]).map(Number))],
     [

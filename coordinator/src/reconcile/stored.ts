@@ -31,7 +31,9 @@ export function mergeStored(
   const runOn = (changed: readonly string[]): string =>
     decoder.decode(run(siblings.map((sibling, i) => ({ ...sibling, value: encoder.encode(changed[i]) }))));
   if (losesDigits(texts, () => decoder.decode(value), runOn))
-    throw new RangeError('the result has rounded or dropped a long number');
+    throw new RangeError(
+      'the result has rounded or dropped a long number ("Long numbers" in docs/concepts/reconciliation.md)',
+    );
   // `text()` and `json()` read bytes that are not UTF-8 as U+FFFD.
   if (
     !siblings.every((sibling) => isUtf8(sibling.value)) &&

@@ -25,7 +25,7 @@ const failed = (cause: string): Conflict => ({
 
 const UNMERGED: Record<Unmerged, Conflict> = {
   unknown: RECONCILER_MISSING,
-  threw: failed('it threw, or returned a value that cannot be stored'),
+  threw: failed('it threw, rounded a long number, or returned a value that cannot be stored'),
   timed_out: failed('it took too long'),
   too_large: failed('they are too many or too large, or the result is too large'),
   died: failed('its process ended during the merge'),
