@@ -156,8 +156,17 @@ it.concurrent('the first test of go.md passes in a new module, with circlet on t
   expect(await run(module, ['sh', '-ec', script], env)).toMatch(/^PASS\nok/);
 });
 
+const { heavy = [], light = [] } = Object.groupBy(Object.entries(CAPABILITIES), ([title]) =>
+  title.includes('hundreds of keys') ? 'heavy' : 'light',
+);
+
 describe('the rows of the table in clients.md', () => {
-  testEachClient(CAPABILITIES);
+  testEachClient(Object.fromEntries(light));
+});
+
+// Beside twenty other scenarios, these overload the cluster, and a client then rightly repeats each write alone.
+describe('the rows for hundreds of keys', () => {
+  testEachClient(Object.fromEntries(heavy));
 });
 
 describe('many waiters', () => {
