@@ -2,6 +2,7 @@ import { sameHistory } from '../causality/history.ts';
 import { type KeyState, stateOfOnly } from '../causality/key-state.ts';
 import { prune } from '../causality/prune.ts';
 import { DecodeError } from '../codec/bytes.ts';
+import { hasDamagedTop } from './damage.ts';
 import { hasExpired, registerOf, valueOf } from './register.ts';
 
 export interface AtomicPruning {
@@ -27,6 +28,7 @@ export function pruneAtomic(
 ): KeyState | undefined {
   if (state.pruned !== undefined && state.pruned.at >= at) return state;
   try {
+    if (hasDamagedTop(state, generation)) return state;
     const register = registerOf(state, generation);
     const sibling = register.topValue?.sibling;
     if (sibling === undefined) return undefined;

@@ -271,9 +271,13 @@ export function knowsWrite(state: KeyState, writeId: WriteId): boolean {
   return findWrite(state, writeId) !== undefined || isAmong(state.supersededIds, writeId);
 }
 
-/** Returns whether a value fails its checksum. The digest does not show that, because it covers only the heads. */
 export function hasDamagedValue({ siblings }: KeyState): boolean {
-  return siblings.some(({ deleted, body, check }) => !deleted && !matchesChecksum(body, check));
+  return siblings.some(isDamaged);
+}
+
+/** Returns whether a value fails its checksum. The digest does not show that, because it covers only the heads. */
+export function isDamaged({ deleted, body, check }: Sibling): boolean {
+  return !deleted && !matchesChecksum(body, check);
 }
 
 export function liveSiblings(state: KeyState): readonly Sibling[] {

@@ -222,7 +222,8 @@ export class Queries {
     this.querySpares(env, 'state');
     for (const { node, wants, failed } of this.replies.contacts)
       if (wants === 'digest' && !failed) this.query(env, node, 'state');
-    return this.replies.isAnyOpen ? 'pending' : 'done';
+    // An owner that is late may have the only intact copy.
+    return this.replies.isRepairAwaited ? 'pending' : 'done';
   }
 
   /** Escalates only if a node that holds hints for the owners has not replied. */

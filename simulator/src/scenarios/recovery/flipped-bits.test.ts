@@ -1,6 +1,7 @@
 // A bit that flips on the bus must not be stored. A value that was stored with one must give way to an intact copy.
 // @rule 65
 
+import { isDamaged } from '@circlet/shared/causality/key-state.ts';
 import type { Message } from '@circlet/shared/protocol/message.ts';
 import { locate } from '@circlet/storage/core/hints/hint-ledger.ts';
 import { describe, expect, it } from 'vitest';
@@ -63,6 +64,17 @@ describe('a damaged value inside a sound row', () => {
     for (let i = 0; i < 6; i++) expect(story.found(story.get('p')).values).toEqual([VALUE]);
     story.settle();
     expect(heldBy(story)).toEqual([[VALUE], [VALUE], [VALUE]]);
+  });
+
+  it('a get waits for a slow owner that has the only intact copy', () => {
+    const story = withValue();
+    damage(story, story.A);
+    damage(story, story.B);
+    story.world.freeze(story.C);
+    const get = story.get('p', { timeoutMs: 2_000 });
+    story.world.run(700);
+    story.world.thaw(story.C);
+    expect(story.found(get).values).toEqual([VALUE]);
   });
 
   it('the scrub has it repaired without a read', () => {
@@ -135,6 +147,23 @@ describe('a damaged value inside a sound row', () => {
   it('an atomic key stays readable if two owners have it', () => {
     const atomic = withAtomicValue('A', 'B');
     for (let i = 0; i < 6; i++) expect(atomic.read('p')).toBe('old');
+  });
+
+  it('an atomic key stays readable and writable if a failed write has it on all owners', () => {
+    const atomic = new AtomicStory({ repair: NO_SCRUB });
+    const { world, story, A, B, key } = atomic;
+    atomic.written('p', put('old'));
+    story.settle();
+    atomic.strand('p', put('loser'));
+    world.damageValue(A, 'rows', locate(key));
+    world.stop(A);
+    world.run(5_000);
+    atomic.written('q', put('winner'));
+    world.start(A);
+    world.run(70_000);
+    expect(story.stateAt(B, 'rows', key)?.siblings.filter(isDamaged)).toHaveLength(1);
+    expect(atomic.read('p')).toBe('winner');
+    atomic.written('p', put('new'));
   });
 
   it('an atomic key stays writable if its lead has it', () => {

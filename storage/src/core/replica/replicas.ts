@@ -1,7 +1,7 @@
 import { assert } from '@circlet/shared/assert.ts';
 import { emptyState, hasDamagedValue, type KeyState } from '@circlet/shared/causality/key-state.ts';
 import { decodeState, digestOfEncoded } from '@circlet/shared/causality/state-codec.ts';
-import { DecodeError, latin1 } from '@circlet/shared/codec/bytes.ts';
+import { DecodeError, equalBytes, latin1 } from '@circlet/shared/codec/bytes.ts';
 import type { SipKey } from '@circlet/shared/hash/siphash.ts';
 import type { Now } from '@circlet/shared/host/machine.ts';
 import { NO_DIGEST } from '@circlet/shared/protocol/coordinator-node/replica.ts';
@@ -170,7 +170,7 @@ export class Replicas {
 
   private clearSuspect(cycle: Cycle, at: Locator, requestedMs: number): number | undefined {
     const before = this.find('rows', at);
-    // The row stays, because its other values and its history are sound. A write can still replace the value.
+    // The row stays, because its other values and its history are sound.
     if (isRow(before) && hasDamagedValue(stateOf(before))) cycle.effects.push(log('alarm', 'row_lost'));
     if (!isRow(before) || before.suspectSince === undefined) return undefined;
     const nothing = { state: emptyState, requires: [] };
@@ -282,7 +282,8 @@ export class Replicas {
       const row = this.pruner.withoutOldIds(at, next);
       // An owner that restarted during a reap round keeps the old ids, and each read then repairs the others. If that woke
       // a watch, its next read would do so again, without a pause.
-      if (row !== next && isRow(before) && sameRow(before, row)) return;
+      if (row !== next && isRow(before) && sameRow(before, row) && equalBytes(before.state, row.state))
+        return;
       // This wakes the watches of the key. Their replies leave after the commit (rule 34).
       const stamp = this.changes.recordWrite(at, row);
       this.store.put('rows', at, encodeRowBriefly(row, stamp));
