@@ -22,7 +22,7 @@ it.each([
     [0, 1],
   ],
 ])('the sweep of intents %s', (_, body, calls) => {
-  const [storeMerged, foundCorrupt] = [vi.fn(), vi.fn()];
+  const [storeMerged, foundCorrupt] = [vi.fn<() => void>(), vi.fn<() => void>()];
   const minter = () => ({ node: 'x', boot: 'y', digestKey: DIGEST_KEY, serial: 0, monoMs: 0, epoch: 1 });
   const replicas = {
     ring: { topology: { generation: GENERATION } },
