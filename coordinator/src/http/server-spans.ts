@@ -59,7 +59,8 @@ export class ServerSpans {
     if (this.policy.namesBuckets) span.attributes['circlet.buckets'] = bucketsOf(served);
     const { isDegraded, isIncomplete } = served.request;
     if (isDegraded) span.attributes['circlet.degraded'] = true;
-    // A listing has no key whose nodes its span could name, and a request can fail before it has any operation.
+    // An operation's span names the silent nodes of one key. A listing has no single key, and a request can fail before its
+    // first operation, so this span names all nodes that are silent.
     if (isDegraded || isIncomplete || failures.some(({ status }) => status >= 500))
       span.attributes['circlet.silent'] = silentNodesOf(this.cluster);
     setResult(span, served, failures);

@@ -1,4 +1,4 @@
-// The repeat of a release gets the first result, through any coordinator and whoever has the lock by then.
+// If a client repeats a release, any coordinator gives it the first result, even if another client has the lock by then.
 // @rule 47
 
 import type { Grant } from '@circlet/coordinator/core/locks/contract.ts';
